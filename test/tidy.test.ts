@@ -6,11 +6,11 @@ import { posix } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { checkLogTexts } from './tidy/log-texts.js';
-import { checkCircles, checkDirectoryCycles, checkPaths, type Page } from './tidy/rooms.js';
+import { checkImportCycles, checkDirectoryCycles, checkPaths, type Page } from './tidy/structure.js';
 import {
   importsOf,
   parse,
-  place,
+  locationOf,
   repositorySources,
   root,
   target,
@@ -23,7 +23,7 @@ import {
  * additional single files (limits are part of the format). `modules`: packages and built-ins, where `node:*`
  * means all built-ins.
  */
-interface FolderRule {
+interface DirectoryRule {
   readonly code: readonly string[];
   readonly types?: readonly string[];
   readonly files?: readonly string[];
@@ -34,7 +34,7 @@ const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
 
 /** The import table of the architecture page (src/README.md). */
-const importTable: Readonly<Record<string, FolderRule>> = {
+const importTable: Readonly<Record<string, DirectoryRule>> = {
   base: { code: [], modules: ['node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
@@ -86,59 +86,60 @@ const entryPoints = [
   'src/cli/main.ts',
   'src/cli/children/watchdog-process.ts',
 ];
-const pureFolders = ['raft', 'kv', 'wire'];
-const bannedInPureFolders = new Set(
+const pureDirectories = ['raft', 'kv', 'wire'];
+const bannedInPureDirectories = new Set(
   'Date process performance crypto setTimeout setInterval setImmediate queueMicrotask Promise'.split(' '),
 );
 const functionLinesMax = 70;
 
-const folderOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec(path)?.[1];
+const directoryOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec(path)?.[1];
 
 function checkImports(source: Source): string[] {
-  const folder = folderOf(source.path);
-  if (folder === undefined) return [];
-  const rule = importTable[folder];
-  if (rule === undefined) return [`${source.path}: src/${folder} is not in the import table`];
-  const complaints: string[] = [];
+  const directory = directoryOf(source.path);
+  if (directory === undefined) return [];
+  const rule = importTable[directory];
+  if (rule === undefined) return [`${source.path}: src/${directory} is not in the import table`];
+  const violations: string[] = [];
   for (const { specifier, typeOnly, reExport } of importsOf(source)) {
     const path = target(source, specifier);
-    const other = path === undefined ? undefined : folderOf(path);
-    if (reExport && other !== folder && !entryPoints.includes(source.path) && !typeOnly) {
-      complaints.push(`${source.path}: passes on ${specifier}: only entry points do that`);
+    const other = path === undefined ? undefined : directoryOf(path);
+    if (reExport && other !== directory && !entryPoints.includes(source.path) && !typeOnly) {
+      violations.push(`${source.path}: passes on ${specifier}: only entry points do that`);
     }
     if (path === undefined) {
       const name = /^(node:[^/]+|@[^/]+\/[^/]+|[^/]+)/.exec(specifier)?.[1] ?? specifier;
       const allowed =
         rule.modules.includes(name) || (name.startsWith('node:') && rule.modules.includes('node:*'));
-      if (!allowed) complaints.push(`${source.path}: src/${folder} may not import ${specifier}`);
-    } else if (other !== folder && !rule.code.includes(other ?? '') && !rule.files?.includes(path)) {
+      if (!allowed) violations.push(`${source.path}: src/${directory} may not import ${specifier}`);
+    } else if (other !== directory && !rule.code.includes(other ?? '') && !rule.files?.includes(path)) {
       const allowedAsType = rule.types?.includes(other ?? '') === true;
       if (allowedAsType && typeOnly) continue;
       const what = allowedAsType ? 'only types of' : 'nothing of';
-      complaints.push(`${source.path}: src/${folder} may import ${what} ${other ?? specifier}`);
+      violations.push(`${source.path}: src/${directory} may import ${what} ${other ?? specifier}`);
     }
   }
-  return complaints;
+  return violations;
 }
 
 function checkCaps(source: Source): string[] {
-  const complaints: string[] = [];
-  if (!source.path.startsWith('src/')) return complaints;
-  if (!source.text.startsWith('// ')) complaints.push(`${source.path}: does not open by saying what it is`);
+  const violations: string[] = [];
+  if (!source.path.startsWith('src/')) return violations;
+  if (!source.text.startsWith('// ')) violations.push(`${source.path}: does not open by saying what it is`);
   visit(source.tree, (node) => {
     if (!ts.isFunctionLike(node) || !('body' in node) || node.body === undefined) return;
     const first = source.tree.getLineAndCharacterOfPosition(node.getStart()).line;
     const length = source.tree.getLineAndCharacterOfPosition(node.getEnd()).line - first + 1;
-    if (length > functionLinesMax) complaints.push(`${place(source, node)}: function of ${length} lines`);
+    if (length > functionLinesMax)
+      violations.push(`${locationOf(source, node)}: function of ${length} lines`);
   });
-  return complaints;
+  return violations;
 }
 
 function checkBans(source: Source): string[] {
-  const complaints: string[] = [];
+  const violations: string[] = [];
   const complain = (node: ts.Node, words: string): void =>
-    void complaints.push(`${place(source, node)}: ${words}`);
-  const pure = pureFolders.includes(folderOf(source.path) ?? '');
+    void violations.push(`${locationOf(source, node)}: ${words}`);
+  const pure = pureDirectories.includes(directoryOf(source.path) ?? '');
   visit(source.tree, (node) => {
     if (ts.isEnumDeclaration(node)) complain(node, 'enum: use a union of strings');
     if (ts.isModuleDeclaration(node)) complain(node, 'namespace: use a module');
@@ -154,9 +155,9 @@ function checkBans(source: Source): string[] {
   const unfinished = new RegExp(`\\b(TO${'DO'}|FIX${'ME'}|X${'XX'})\\b(?! \\(issue \\d+\\))`);
   source.text.split('\n').forEach((line, index) => {
     if (unfinished.test(line))
-      complaints.push(`${source.path}:${index + 1}: unfinished work without an issue`);
+      violations.push(`${source.path}:${index + 1}: unfinished work without an issue`);
   });
-  return complaints;
+  return violations;
 }
 
 function checkPurity(node: ts.Node, complain: (node: ts.Node, words: string) => void): void {
@@ -164,7 +165,7 @@ function checkPurity(node: ts.Node, complain: (node: ts.Node, words: string) => 
     complain(node, 'promises in pure code');
   if (ts.isPropertyAccessExpression(node) && node.getText() === 'Math.random')
     complain(node, 'Math.random in pure code');
-  if (!ts.isIdentifier(node) || !bannedInPureFolders.has(node.text)) return;
+  if (!ts.isIdentifier(node) || !bannedInPureDirectories.has(node.text)) return;
   const { parent } = node;
   const isMemberName =
     (ts.isPropertyAccessExpression(parent) &&
@@ -195,10 +196,10 @@ const timersAllowed: Readonly<Record<string, string>> = {
  */
 function checkWaiting({ path, tree }: Source): string[] {
   if (!path.startsWith('test/') || path === 'test/waiting.ts') return [];
-  const complaints: string[] = [];
+  const violations: string[] = [];
   const complain = (node: ts.Node, words: string): void => {
     const { line } = tree.getLineAndCharacterOfPosition(node.getStart());
-    complaints.push(`${path}:${line + 1}: ${words}`);
+    violations.push(`${path}:${line + 1}: ${words}`);
   };
   visit(tree, (node) => {
     if (ts.isImportDeclaration(node) && /setTimeout.*timers\/promises/s.test(node.getText())) {
@@ -223,7 +224,7 @@ function checkWaiting({ path, tree }: Source): string[] {
       complain(node, 'an upper bound of time');
     }
   });
-  return complaints;
+  return violations;
 }
 
 /**
@@ -246,7 +247,7 @@ function checkReachable(sources: readonly Source[]): string[] {
   for (const source of sources.filter(({ path }) => path.startsWith('test/'))) {
     for (const { specifier } of importsOf(source)) {
       const next = target(source, specifier);
-      if (next !== undefined && folderOf(next) === 'sim') follow(next);
+      if (next !== undefined && directoryOf(next) === 'sim') follow(next);
     }
   }
   return sources
@@ -254,7 +255,7 @@ function checkReachable(sources: readonly Source[]): string[] {
     .map(({ path }) => `${path}: no entry point leads here`);
 }
 
-function complaintsAbout(sources: readonly Source[]): string[] {
+function violationsIn(sources: readonly Source[]): string[] {
   return sources.flatMap((source) => [
     ...checkImports(source),
     ...checkCaps(source),
@@ -265,9 +266,9 @@ function complaintsAbout(sources: readonly Source[]): string[] {
 
 /** All files and directories that hold documentation or sources, relative to the root. */
 function repositoryPaths(): string[] {
-  const below = ['bin', 'scripts', 'src', 'test'].flatMap((folder) =>
-    readdirSync(posix.join(root, folder), { recursive: true, encoding: 'utf8' }).map(
-      (path) => `${folder}/${path}`,
+  const below = ['bin', 'scripts', 'src', 'test'].flatMap((directory) =>
+    readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' }).map(
+      (path) => `${directory}/${path}`,
     ),
   );
   return [...readdirSync(root), ...below];
@@ -283,7 +284,7 @@ describe('the repository', () => {
   const sources = repositorySources();
 
   test('obeys the import table, the length limits and the bans', () => {
-    expect(complaintsAbout(sources)).toEqual([]);
+    expect(violationsIn(sources)).toEqual([]);
   });
 
   test('has no unused file', () => {
@@ -296,12 +297,12 @@ describe('the repository', () => {
   });
 
   test('has no import cycle', () => {
-    expect(checkCircles(sources)).toEqual([]);
+    expect(checkImportCycles(sources)).toEqual([]);
   });
 
   test('has no import cycle between directories, except within the simulator', () => {
     // The import table covers what the simulator imports from other directories.
-    expect(checkDirectoryCycles(sources.filter(({ path }) => folderOf(path) !== 'sim'))).toEqual([]);
+    expect(checkDirectoryCycles(sources.filter(({ path }) => directoryOf(path) !== 'sim'))).toEqual([]);
   });
 
   test('branches on events, not on log text', () => {
@@ -311,7 +312,7 @@ describe('the repository', () => {
 
 describe('the rules detect violations', () => {
   const about = (path: string, code: string): string[] =>
-    complaintsAbout([parse(path, `// Says what it is.\n${code}\n`)]);
+    violationsIn([parse(path, `// Says what it is.\n${code}\n`)]);
 
   test.each([
     ['src/raft/a.ts', "import { b } from '../kv/b.js';", 'nothing of kv'],
@@ -366,7 +367,7 @@ describe('the rules detect violations', () => {
     const used = parse('src/cli/used.ts', '// Used.');
     const dead = parse('src/cli/dead.ts', 'const dead = 1;');
     expect(checkReachable([entry, used, dead])).toEqual(['src/cli/dead.ts: no entry point leads here']);
-    expect(complaintsAbout([dead])).toEqual(['src/cli/dead.ts: does not open by saying what it is']);
+    expect(violationsIn([dead])).toEqual(['src/cli/dead.ts: does not open by saying what it is']);
   });
 
   test.each([
@@ -389,8 +390,8 @@ describe('the rules detect violations', () => {
       parse('src/base/d.ts', "import { a } from '../raft/a.js';"),
     ];
     const circle = 'src/raft/a.ts -> src/raft/b.ts -> src/base/c.ts -> src/raft/a.ts';
-    expect(checkCircles(files)).toEqual([`circle of imports: ${circle}`]);
-    expect(checkCircles(files.slice(1))).toEqual([]);
+    expect(checkImportCycles(files)).toEqual([`circle of imports: ${circle}`]);
+    expect(checkImportCycles(files.slice(1))).toEqual([]);
   });
 
   test('an import cycle between directories whose files form none', () => {
@@ -401,7 +402,7 @@ describe('the rules detect violations', () => {
       parse('src/server/node.ts', "import { b } from './b/two.js';"),
       parse('src/server/c/three.ts', "import { node } from '../node.js'; import { c } from './two.js';"),
     ];
-    expect(checkCircles(files)).toEqual([]);
+    expect(checkImportCycles(files)).toEqual([]);
     expect(checkDirectoryCycles(files)).toEqual([
       'cycle of directories: src/server/a -> src/server/b -> src/server/c -> src/server/a (src/server/a/one.ts imports src/server/b/deep/one.ts; src/server/b/two.ts imports src/server/c/one.ts; src/server/c/two.ts imports src/server/a/two.ts)',
     ]);

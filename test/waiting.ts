@@ -5,19 +5,19 @@
 import { inspect } from 'node:util';
 
 /** The deadline of every wait. Set KVORUM_TEST_WAIT_MS to see a failing wait sooner. */
-export const patienceMs = Number(process.env['KVORUM_TEST_WAIT_MS'] || 300_000);
+export const waitTimeoutMs = Number(process.env['KVORUM_TEST_WAIT_MS'] || 300_000);
 
 /**
  * Vitest's timeout for a test or hook. It is long enough that a wait inside fails first, with a more specific
  * message.
  */
-export const testTimeoutMs = 2 * patienceMs;
+export const testTimeoutMs = 2 * waitTimeoutMs;
 
-const lookMsMin = 2;
-const lookMsMax = 50;
+const pollMsMin = 2;
+const pollMsMax = 50;
 
 /** Thrown by a condition that can no longer become true, to end the wait immediately. */
-export class InVain extends Error {}
+export class AbortWait extends Error {}
 
 /**
  * Polls `condition` until it returns a value other than `false` or `undefined`, and returns that value. A
@@ -29,22 +29,24 @@ export async function until<T>(
   what: string,
   seen?: () => unknown,
 ): Promise<Exclude<T, false | undefined>> {
-  const giveUpAt = performance.now() + patienceMs;
+  const giveUpAt = performance.now() + waitTimeoutMs;
   let last: unknown;
-  for (let lookMs = lookMsMin; ; lookMs = Math.min(lookMs * 1.2, lookMsMax)) {
+  for (let lookMs = pollMsMin; ; lookMs = Math.min(lookMs * 1.2, pollMsMax)) {
     try {
       const value = await condition();
       if (value !== false && value !== undefined) return value as Exclude<T, false | undefined>;
       last = value;
     } catch (error) {
-      if (error instanceof InVain) throw error;
+      if (error instanceof AbortWait) throw error;
       last = error;
     }
     if (performance.now() > giveUpAt) break;
     await aWhile(lookMs);
   }
   const words = inspect(seen === undefined ? last : await seen());
-  throw new Error(`waited ${patienceMs / 1_000} s in vain for ${what}; seen last: ${words}`, { cause: last });
+  throw new Error(`waited ${waitTimeoutMs / 1_000} s in vain for ${what}; seen last: ${words}`, {
+    cause: last,
+  });
 }
 
 /**
@@ -56,7 +58,7 @@ export function aWhile(delayMs = 80): Promise<void> {
 }
 
 /** The CPU time in milliseconds that this process spent on `work`. Other processes do not affect it. */
-export function processorMs(work: () => void): number {
+export function cpuTimeMs(work: () => void): number {
   const before = process.cpuUsage();
   work();
   const { user, system } = process.cpuUsage(before);

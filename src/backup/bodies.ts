@@ -12,9 +12,9 @@
 
 import { numberAt, writeByteString, writeNumber, writeWord } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
-import type { HistoryPlace } from '../kv/records/schema.js';
-import type { SavedVersion } from '../kv/saved/types.js';
-import type { Moment } from '../kv/tables/moments.js';
+import type { HistoryPosition } from '../kv/records/schema.js';
+import type { SavedVersion } from '../kv/backup/types.js';
+import type { RevisionTime } from '../kv/tables/revision-times.js';
 
 /** Counts of everything in a backup. */
 export interface BackupTotals {
@@ -32,7 +32,7 @@ const written = 1;
 const deleted = 2;
 const headBytes = 15;
 const writtenBytes = 28;
-const momentBytes = 32;
+const revisionTimeBytes = 32;
 const totalsBytes = 32;
 const noBytes = new Uint8Array(0);
 
@@ -68,7 +68,7 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
 /** Progress through the versions of a backup. */
 export interface VersionsRead {
   /** History position of the last version read. */
-  readonly place: HistoryPlace;
+  readonly position: HistoryPosition;
   readonly totals: BackupTotals;
 }
 
@@ -82,7 +82,7 @@ export function checkVersions(
   before: VersionsRead,
   revisionMax: number,
 ): VersionsRead | string {
-  let { revision: last, sub: lastSub } = before.place;
+  let { revision: last, sub: lastSub } = before.position;
   let { versions, deletions, bytes } = before.totals;
   for (let at = 0; at < body.length;) {
     const end = endOfVersion(body, at);
@@ -101,7 +101,7 @@ export function checkVersions(
     at = end;
   }
   return {
-    place: { revision: last, sub: lastSub },
+    position: { revision: last, sub: lastSub },
     totals: { ...before.totals, versions, deletions, bytes },
   };
 }
@@ -154,39 +154,45 @@ function readVersion(body: Buffer, at: number): SavedVersion {
   };
 }
 
-export function encodeMoments(moments: readonly Moment[]): Uint8Array {
-  const body = Buffer.allocUnsafe(momentBytes * moments.length);
-  for (const [at, moment] of moments.entries()) {
-    writeNumber(body, moment.revision, momentBytes * at);
-    writeNumber(body, moment.clusterTimeMs, momentBytes * at + 8);
-    writeNumber(body, moment.wallTimeMs, momentBytes * at + 16);
-    writeNumber(body, moment.supersededBytes, momentBytes * at + 24);
+export function encodeRevisionTimes(revisionTimes: readonly RevisionTime[]): Uint8Array {
+  const body = Buffer.allocUnsafe(revisionTimeBytes * revisionTimes.length);
+  for (const [at, revisionTime] of revisionTimes.entries()) {
+    writeNumber(body, revisionTime.revision, revisionTimeBytes * at);
+    writeNumber(body, revisionTime.clusterTimeMs, revisionTimeBytes * at + 8);
+    writeNumber(body, revisionTime.wallTimeMs, revisionTimeBytes * at + 16);
+    writeNumber(body, revisionTime.supersededBytes, revisionTimeBytes * at + 24);
   }
   return body;
 }
 
-export function decodeMoments(body: Buffer): Moment[] | string {
-  if (body.length % momentBytes !== 0) return 'the frame ends inside a revision timestamp';
-  return Array.from({ length: body.length / momentBytes }, (_, at) => ({
-    revision: numberAt(body, momentBytes * at),
-    clusterTimeMs: numberAt(body, momentBytes * at + 8),
-    wallTimeMs: numberAt(body, momentBytes * at + 16),
-    supersededBytes: numberAt(body, momentBytes * at + 24),
+export function decodeRevisionTimes(body: Buffer): RevisionTime[] | string {
+  if (body.length % revisionTimeBytes !== 0) return 'the frame ends inside a revision timestamp';
+  return Array.from({ length: body.length / revisionTimeBytes }, (_, at) => ({
+    revision: numberAt(body, revisionTimeBytes * at),
+    clusterTimeMs: numberAt(body, revisionTimeBytes * at + 8),
+    wallTimeMs: numberAt(body, revisionTimeBytes * at + 16),
+    supersededBytes: numberAt(body, revisionTimeBytes * at + 24),
   }));
 }
 
-export function encodeTotals({ versions, deletions, moments, bytes }: BackupTotals): Uint8Array {
+export function encodeTotals({
+  versions,
+  deletions,
+  moments: revisionTimes,
+  bytes,
+}: BackupTotals): Uint8Array {
   const body = Buffer.allocUnsafe(totalsBytes);
-  for (const [at, total] of [versions, deletions, moments, bytes].entries()) writeNumber(body, total, 8 * at);
+  for (const [at, total] of [versions, deletions, revisionTimes, bytes].entries())
+    writeNumber(body, total, 8 * at);
   return body;
 }
 
 export function decodeTotals(body: Buffer): BackupTotals | string {
   if (body.length !== totalsBytes) return `the end frame has ${body.length} bytes, not ${totalsBytes}`;
-  const [versions = 0, deletions = 0, moments = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
+  const [versions = 0, deletions = 0, revisionTimes = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
     numberAt(body, at),
   );
-  return { versions, deletions, moments, bytes };
+  return { versions, deletions, moments: revisionTimes, bytes };
 }
 
 /** Returns `totals` with `versions` counted in. */

@@ -4,18 +4,18 @@
 import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
-import type { SavedPart } from '../kv/saved/types.js';
-import type { HistoryPlace } from '../kv/records/schema.js';
-import type { Moment } from '../kv/tables/moments.js';
+import type { SavedPart } from '../kv/backup/types.js';
+import type { HistoryPosition } from '../kv/records/schema.js';
+import type { RevisionTime } from '../kv/tables/revision-times.js';
 import {
   checkVersions,
-  decodeMoments,
+  decodeRevisionTimes,
   decodeTotals,
   decodeVersions,
   noTotals,
   type BackupTotals,
 } from './bodies.js';
-import { bodyBytesMax, damagedBackup, FrameReader, type Frame, type FrameKind } from './frames.js';
+import { bodyBytesMax, corruptBackup, FrameReader, type Frame, type FrameKind } from './frames.js';
 import { decodeHeader, type BackupHeader } from './header.js';
 
 export type BackupPart =
@@ -28,7 +28,7 @@ type CheckedPart =
   Exclude<BackupPart, { kind: 'versions' }> | { readonly kind: 'versions'; readonly body: Buffer };
 
 /** The frame kinds that may follow each kind. */
-const followers: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
+const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
   header: ['versions', 'moments', 'end'],
   versions: ['versions', 'moments', 'end'],
@@ -40,7 +40,7 @@ export class BackupDecoder {
   private readonly frames = new FrameReader();
   private last: FrameKind | 'nothing' = 'nothing';
   private revision = 0;
-  private place: HistoryPlace = { revision: 0, sub: 0 };
+  private position: HistoryPosition = { revision: 0, sub: 0 };
   private totals: BackupTotals = noTotals;
 
   /** Bytes of the file parsed so far. */
@@ -50,7 +50,7 @@ export class BackupDecoder {
 
   /** Revision of the last version read; 0 before the first. */
   get revisionRead(): number {
-    return this.place.revision;
+    return this.position.revision;
   }
 
   /** Totals read so far. They must equal those in the end frame. */
@@ -84,13 +84,13 @@ export class BackupDecoder {
 
   private checked(frame: Frame): CheckedPart {
     const part = this.partOf(frame);
-    if (typeof part === 'string') throw damagedBackup(frame.offset, part);
+    if (typeof part === 'string') throw corruptBackup(frame.offset, part);
     return part;
   }
 
   private partOf(frame: Frame): CheckedPart | string {
     const { kind } = frame;
-    if (!followers[this.last].includes(kind))
+    if (!allowedNext[this.last].includes(kind))
       return `unexpected frame order: ${kind} comes after ${this.last}`;
     this.last = kind;
     const body = bodyOf(frame);
@@ -103,32 +103,32 @@ export class BackupDecoder {
         return { kind, header };
       }
       case 'versions': {
-        const read = checkVersions(body, { place: this.place, totals: this.totals }, this.revision);
+        const read = checkVersions(body, { position: this.position, totals: this.totals }, this.revision);
         if (typeof read === 'string') return read;
-        this.place = read.place;
+        this.position = read.position;
         this.totals = read.totals;
         return { kind, body };
       }
       case 'moments': {
-        const moments = decodeMoments(body);
-        if (typeof moments === 'string') return moments;
-        return this.misplacedMoment(moments) ?? { kind, moments };
+        const revisionTimes = decodeRevisionTimes(body);
+        if (typeof revisionTimes === 'string') return revisionTimes;
+        return this.checkRevisionTimes(revisionTimes) ?? { kind, moments: revisionTimes };
       }
       case 'end': {
         const totals = decodeTotals(body);
         if (typeof totals === 'string') return totals;
-        const isWhole = JSON.stringify(totals) === JSON.stringify(this.totals);
-        return isWhole ? { kind, totals } : 'its contents do not match the totals in the end frame';
+        const isComplete = JSON.stringify(totals) === JSON.stringify(this.totals);
+        return isComplete ? { kind, totals } : 'its contents do not match the totals in the end frame';
       }
       default:
         return assertNever(kind);
     }
   }
 
-  private misplacedMoment(moments: readonly Moment[]): string | undefined {
-    const wrong = moments.find(({ revision }) => revision > this.revision);
-    this.totals = { ...this.totals, moments: this.totals.moments + moments.length };
-    return wrong && `it has a timestamp for revision ${wrong.revision}, which is newer than the backup`;
+  private checkRevisionTimes(revisionTimes: readonly RevisionTime[]): string | undefined {
+    const invalid = revisionTimes.find(({ revision }) => revision > this.revision);
+    this.totals = { ...this.totals, moments: this.totals.moments + revisionTimes.length };
+    return invalid && `it has a timestamp for revision ${invalid.revision}, which is newer than the backup`;
   }
 }
 

@@ -2,10 +2,10 @@
 // bounded.
 
 import { asBuffer } from '../base/bytes.js';
-import type { SavedPart, SavedVersion } from '../kv/saved/types.js';
+import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
 import {
   addVersions,
-  encodeMoments,
+  encodeRevisionTimes,
   encodeTotals,
   encodeVersions,
   noTotals,
@@ -28,7 +28,7 @@ export class BackupEncoder {
   part(part: SavedPart): Uint8Array[] {
     if (part.kind === 'moments') {
       this.totals = { ...this.totals, moments: this.totals.moments + part.moments.length };
-      return [this.frames.write('moments', encodeMoments(part.moments))];
+      return [this.frames.write('moments', encodeRevisionTimes(part.moments))];
     }
     this.totals = addVersions(this.totals, part.versions);
     return chunksOf(part.versions).map((versions) =>

@@ -97,7 +97,7 @@ export class FrameReader {
       const window = asBuffer(concatBytes(this.waiting));
       this.waiting = [window];
       if (this.hasEnded) {
-        if (window.length > 0) throw damagedBackup(this.offset, 'unexpected data after the end frame');
+        if (window.length > 0) throw corruptBackup(this.offset, 'unexpected data after the end frame');
         return;
       }
       if (this.check === undefined) {
@@ -107,7 +107,7 @@ export class FrameReader {
       }
       const length = window.readUInt32BE(4);
       if (length > bodyBytesMax) {
-        throw damagedBackup(this.offset, `a frame of ${length} bytes is over the limit of ${bodyBytesMax}`);
+        throw corruptBackup(this.offset, `a frame of ${length} bytes is over the limit of ${bodyBytesMax}`);
       }
       const frameBytes = frameHeadBytes + length;
       if (window.length < frameBytes) {
@@ -124,7 +124,7 @@ export class FrameReader {
   end(): void {
     if (this.hasEnded) return;
     const bytes = this.offset + this.waitingBytes;
-    throw damagedBackup(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
+    throw corruptBackup(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
   }
 
   private take(window: Buffer, bytes: number, neededBytes: number): void {
@@ -139,13 +139,13 @@ export class FrameReader {
     const check = crc32(bytes.subarray(4), before);
     const number = this.count;
     if (bytes.readUInt32BE(0) !== check) {
-      throw damagedBackup(this.offset, `frame ${number} has a checksum mismatch`);
+      throw corruptBackup(this.offset, `frame ${number} has a checksum mismatch`);
     }
     const kind = kindNames.find((name) => frameKinds[name] === bytes[12]);
     const packing = bytes[13];
     const isKnown = kind !== undefined && (packing === 0 || packing === 1) && bytes.readUInt16BE(14) === 0;
     if (!isKnown || bytes.readUInt32BE(8) !== number) {
-      throw damagedBackup(this.offset, `frame ${number} has an unknown kind or is out of order`);
+      throw corruptBackup(this.offset, `frame ${number} has an unknown kind or is out of order`);
     }
     this.check = check;
     this.count++;
@@ -158,7 +158,7 @@ export class FrameReader {
 /** Validates magic and version, and returns the seed of the first frame's checksum. */
 function checkPreamble(bytes: Buffer): number {
   if (!bytes.subarray(0, magic.length).equals(magic)) {
-    throw damagedBackup(0, 'the file is not a kvorum backup');
+    throw corruptBackup(0, 'the file is not a kvorum backup');
   }
   const version = bytes.readUInt32BE(magic.length);
   if (version > formatVersion) {
@@ -171,7 +171,7 @@ function checkPreamble(bytes: Buffer): number {
 }
 
 /** The `CORRUPT` error for a backup, with the problem and its byte offset. */
-export function damagedBackup(offset: number, problem: string): KvorumError {
+export function corruptBackup(offset: number, problem: string): KvorumError {
   const message = `the backup is corrupt at byte ${offset}: ${problem}`;
   return new KvorumError('CORRUPT', message, { details: { offset } });
 }

@@ -2,7 +2,7 @@
 // may add fields, but existing fields never change their meaning.
 
 import { asBuffer } from '../base/bytes.js';
-import type { SavedState } from '../kv/saved/state.js';
+import type { SavedState } from '../kv/backup/state.js';
 
 /** The origin of a backup and the state that it captures. */
 export interface BackupHeader extends SavedState {
@@ -62,16 +62,16 @@ export function encodeHeader(header: BackupHeader): Uint8Array {
 
 /** Returns the header, or a description of the problem. */
 export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
-  let given: unknown;
+  let parsed: unknown;
   try {
-    given = JSON.parse(asBuffer(bytes).toString('utf8'));
+    parsed = JSON.parse(asBuffer(bytes).toString('utf8'));
   } catch {
     return 'its header is not JSON';
   }
-  if (typeof given !== 'object' || given === null) return 'its header is not an object';
-  const header = given as Readonly<Record<string, unknown>>;
-  const wrong = names.find((name) => !fields[name](header[name]));
-  if (wrong !== undefined) return `its header has no valid "${wrong}"`;
+  if (typeof parsed !== 'object' || parsed === null) return 'its header is not an object';
+  const header = parsed as Readonly<Record<string, unknown>>;
+  const invalid = names.find((name) => !fields[name](header[name]));
+  if (invalid !== undefined) return `its header has no valid "${invalid}"`;
   const present = names.filter((name) => header[name] !== undefined);
   const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;
   return known.compactedRevision > known.revision

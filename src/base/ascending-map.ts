@@ -6,7 +6,7 @@
 import { assert } from './assert.js';
 
 /** The arrays are compacted when deleted slots outnumber live ones by more than this. */
-const goneMin = 32;
+const deletedSlotsMin = 32;
 
 export class AscendingMap<Value extends object> {
   // Parallel arrays. An `undefined` item is a deleted slot.
@@ -35,18 +35,18 @@ export class AscendingMap<Value extends object> {
   }
 
   get(number: number): Value | undefined {
-    const at = this.placeOf(number);
+    const at = this.slotOf(number);
     return at < 0 ? undefined : this.items[at];
   }
 
   /** Returns whether the key was present. */
   delete(number: number): boolean {
-    const at = this.placeOf(number);
+    const at = this.slotOf(number);
     if (at < 0 || this.items[at] === undefined) return false;
     this.items[at] = undefined;
     this.count--;
     while (this.start < this.end && this.items[this.start] === undefined) this.start++;
-    if (this.count === 0 || this.end > 2 * this.count + goneMin) this.closeRanks();
+    if (this.count === 0 || this.end > 2 * this.count + deletedSlotsMin) this.compact();
     return true;
   }
 
@@ -63,7 +63,7 @@ export class AscendingMap<Value extends object> {
   }
 
   /** The slot of a key, or -1. */
-  private placeOf(number: number): number {
+  private slotOf(number: number): number {
     let low = this.start;
     let high = this.end;
     if (low < high && this.numbers[low] === number) return low;
@@ -77,7 +77,7 @@ export class AscendingMap<Value extends object> {
     return -1;
   }
 
-  private closeRanks(): void {
+  private compact(): void {
     const { numbers, items } = this;
     let to = 0;
     for (let from = this.start; from < this.end; from++) {

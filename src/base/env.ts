@@ -36,7 +36,7 @@ export interface NodeTimers extends Timers {
    * waits for more. Callbacks added during that phase run in the same tick, in order. Long-running work must
    * therefore use `defer`, which lets new input through.
    */
-  atTurnEnd(callback: () => void): void;
+  atTickEnd(callback: () => void): void;
 }
 
 /** A source of unpredictable bytes for ids, nonces and the seed of a node's PRNG. */

@@ -3,7 +3,7 @@
 
 import type { X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import { isAuthority, isSelfIssued, isSignedBy } from './x509.js';
+import { isCaCertificate, isSelfIssued, isSignedBy } from './x509.js';
 
 export interface Chain {
   readonly leaf: X509Certificate;
@@ -24,10 +24,10 @@ const presentedMax = 16;
 export function buildChain(
   leaf: X509Certificate,
   presented: readonly X509Certificate[],
-  authorities: readonly X509Certificate[],
+  cas: readonly X509Certificate[],
 ): Chain {
   const candidates = new Map<string, X509Certificate>();
-  for (const one of [...authorities, ...presented.filter(isAuthority)]) {
+  for (const one of [...cas, ...presented.filter(isCaCertificate)]) {
     if (!candidates.has(one.fingerprint256)) candidates.set(one.fingerprint256, one);
   }
   // A breadth-first search: the loop also visits the paths that it appends.
@@ -39,14 +39,14 @@ export function buildChain(
       paths.push({ top: one, path: [...path, one] });
     }
   }
-  const trusted = paths.find(({ top }) => authorities.includes(top) && isTrustAnchor(top, authorities));
+  const trusted = paths.find(({ top }) => cas.includes(top) && isTrustAnchor(top, cas));
   const path = (trusted ?? paths.at(-1))?.path ?? [leaf];
   const issuers = paths.slice(1).map(({ top }) => top);
   return { leaf, presented, path, issuers, isTrusted: trusted !== undefined };
 }
 
 /** For a certificate from a TLS socket, whose `issuerCertificate` links are the list that the peer sent. */
-export function buildPeerChain(leaf: X509Certificate, authorities: readonly X509Certificate[]): Chain {
+export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certificate[]): Chain {
   const presented: X509Certificate[] = [];
   let next = leaf.issuerCertificate;
   for (; next !== undefined && presented.length <= presentedMax; next = next.issuerCertificate) {
@@ -57,10 +57,10 @@ export function buildPeerChain(leaf: X509Certificate, authorities: readonly X509
   if (presented.length > presentedMax) {
     throw new KvorumError('IDENTITY', `more than ${presentedMax} CA certificates were sent in the handshake`);
   }
-  return buildChain(leaf, presented, authorities);
+  return buildChain(leaf, presented, cas);
 }
 
 /** Whether a chain ends at this CA of the CA file: it is a root, or its issuer is not in the file. */
-export function isTrustAnchor(authority: X509Certificate, authorities: readonly X509Certificate[]): boolean {
-  return isSelfIssued(authority) || !authorities.some((one) => isSignedBy(authority, one));
+export function isTrustAnchor(ca: X509Certificate, cas: readonly X509Certificate[]): boolean {
+  return isSelfIssued(ca) || !cas.some((one) => isSignedBy(ca, one));
 }

@@ -28,17 +28,17 @@ export function findConstraintFault(
   path: readonly X509Certificate[],
   needed: readonly Purpose[],
 ): string | undefined {
-  const [leaf, ...authorities] = path;
+  const [leaf, ...cas] = path;
   if (leaf === undefined) return undefined;
   const own = purposeFault(leaf, needed) ?? leafUsageFault(leaf, needed) ?? extensionFault(leaf);
   if (own !== undefined) return `the certificate ${own}`;
-  for (const [index, authority] of authorities.entries()) {
+  for (const [index, ca] of cas.entries()) {
     const fault =
-      purposeFault(authority, needed) ??
-      extensionFault(authority) ??
-      pathLengthFault(authority, authorities.slice(0, index)) ??
-      nameFault(authority, leaf);
-    if (fault !== undefined) return `its CA (${oneLine(authority.subject)}) ${fault}`;
+      purposeFault(ca, needed) ??
+      extensionFault(ca) ??
+      pathLengthFault(ca, cas.slice(0, index)) ??
+      nameFault(ca, leaf);
+    if (fault !== undefined) return `its CA (${oneLine(ca.subject)}) ${fault}`;
   }
   return undefined;
 }
@@ -76,8 +76,8 @@ function extensionFault(certificate: X509Certificate): string | undefined {
   return hasUnsupported ? 'has a critical extension that OpenSSL does not support' : undefined;
 }
 
-function pathLengthFault(authority: X509Certificate, below: readonly X509Certificate[]): string | undefined {
-  const limit = fieldsIn(authority, extensionIds.basicConstraints).find(({ tag }) => tag === tags.integer);
+function pathLengthFault(ca: X509Certificate, below: readonly X509Certificate[]): string | undefined {
+  const limit = fieldsIn(ca, extensionIds.basicConstraints).find(({ tag }) => tag === tags.integer);
   if (limit === undefined) return undefined;
   const max = limit.content.reduce((sum, byte) => sum * 256 + byte, 0);
   const count = below.filter(({ subject, issuer }) => subject !== issuer).length;
@@ -87,8 +87,8 @@ function pathLengthFault(authority: X509Certificate, below: readonly X509Certifi
 }
 
 /** Covers DNS names, URIs and IP addresses. */
-function nameFault(authority: X509Certificate, leaf: X509Certificate): string | undefined {
-  const constraints = fieldsIn(authority, nameConstraintsId);
+function nameFault(ca: X509Certificate, leaf: X509Certificate): string | undefined {
+  const constraints = fieldsIn(ca, nameConstraintsId);
   const basesOf = (list: number, kind: number): Uint8Array[] =>
     constraints
       .filter(({ tag }) => tag === list)

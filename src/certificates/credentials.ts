@@ -8,7 +8,7 @@ import { buildChain, isTrustAnchor, type Chain } from './chain.js';
 import { allowsPurpose, findConstraintFault, type Purpose } from './constraints.js';
 import { objectId, sequence } from './der.js';
 import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
-import { expiryMsOf, isAuthority, isSelfIssued, oneLine, purposes } from './x509.js';
+import { expiryMsOf, isCaCertificate, isSelfIssued, oneLine, purposes } from './x509.js';
 
 export type { NamedText };
 
@@ -44,7 +44,7 @@ interface Time {
 }
 
 export class Credentials {
-  readonly authorities: readonly X509Certificate[];
+  readonly cas: readonly X509Certificate[];
   /** Whether an intermediate CA is trusted without its root. */
   readonly hasIntermediateAnchor: boolean;
   /** The chain of this side's certificate, as presented in handshakes. */
@@ -59,13 +59,13 @@ export class Credentials {
   constructor(texts: CredentialTexts, nowMs: number, earlyMs = 0) {
     const { ca, certificate, key, passphrase } = texts;
     const time = { nowMs, earlyMs };
-    const authorities = readCertificates(ca);
-    checkAuthorities(authorities, ca.source, time);
-    const anchors = authorities.filter((one) => !isSelfIssued(one) && isTrustAnchor(one, authorities));
-    this.authorities = authorities;
+    const cas = readCertificates(ca);
+    checkCas(cas, ca.source, time);
+    const anchors = cas.filter((one) => !isSelfIssued(one) && isTrustAnchor(one, cas));
+    this.cas = cas;
     this.hasIntermediateAnchor = anchors.length > 0;
     // Of two copies of a certificate, OpenSSL keeps the first.
-    this.#ca = [...anchors.map(encodeTrustAnchor), ...authorities].join('');
+    this.#ca = [...anchors.map(encodeTrustAnchor), ...cas].join('');
     if (certificate === undefined || key === undefined) {
       if (certificate === undefined && key === undefined) return;
       const [given, missing] = certificate === undefined ? [key, 'certificate'] : [certificate, 'key'];
@@ -75,10 +75,10 @@ export class Credentials {
     this.#key = readKey(key, passphrase);
     const leaf = findLeaf(inFile, this.#key, certificate.source, key.source);
     checkTimes(leaf, certificate.source, time);
-    const chain = chooseChain(leaf, inFile, bestFirst(authorities, time), time);
-    if (!chain.isTrusted) throw untrustedError(chain, authorities, certificate.source, ca.source);
+    const chain = chooseChain(leaf, inFile, bestFirst(cas, time), time);
+    if (!chain.isTrusted) throw untrustedError(chain, cas, certificate.source, ca.source);
     for (const one of chain.path.slice(1)) {
-      checkTimes(one, `a CA in ${authorities.includes(one) ? ca.source : certificate.source}`, time);
+      checkTimes(one, `a CA in ${cas.includes(one) ? ca.source : certificate.source}`, time);
     }
     this.chain = { ...chain, presented: certificatesToPresent(chain, nowMs) };
   }
@@ -107,11 +107,9 @@ export class Credentials {
    * dates of an intermediate that `encodeTrustAnchor` has marked.
    */
   hasValidAnchor({ issuers }: Chain, nowMs: number): boolean {
-    const { authorities } = this;
+    const { cas } = this;
     const time = { nowMs, earlyMs: 0 };
-    return issuers.some(
-      (one) => authorities.includes(one) && isCurrent(one, time) && isTrustAnchor(one, authorities),
-    );
+    return issuers.some((one) => cas.includes(one) && isCurrent(one, time) && isTrustAnchor(one, cas));
   }
 
   forTls(): TlsMaterial {
@@ -127,11 +125,11 @@ export class Credentials {
  * TLS server ignores `allowPartialTrustChain`. The settings override the CA's extended key usage, so they
  * repeat it.
  */
-function encodeTrustAnchor(authority: X509Certificate): string {
-  const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(authority, purpose));
+function encodeTrustAnchor(ca: X509Certificate): string {
+  const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(ca, purpose));
   if (allowed.length === 0) return '';
   const settings = sequence(sequence(...allowed.map((purpose) => objectId(purposes[purpose]))));
-  return encodePem('TRUSTED CERTIFICATE', Buffer.concat([authority.raw, settings]));
+  return encodePem('TRUSTED CERTIFICATE', Buffer.concat([ca.raw, settings]));
 }
 
 function isCurrent(certificate: X509Certificate, { nowMs, earlyMs }: Time): boolean {
@@ -162,14 +160,14 @@ function findLeaf(
 function chooseChain(
   leaf: X509Certificate,
   inFile: readonly X509Certificate[],
-  authorities: readonly X509Certificate[],
+  cas: readonly X509Certificate[],
   time: Time,
 ): Chain {
   const isValid = (one: X509Certificate): boolean => isCurrent(one, time);
-  const any = buildChain(leaf, inFile, authorities);
-  const { path, isTrusted } = buildChain(leaf, inFile.filter(isValid), authorities.filter(isValid));
+  const any = buildChain(leaf, inFile, cas);
+  const { path, isTrusted } = buildChain(leaf, inFile.filter(isValid), cas.filter(isValid));
   // Leaving out an expired root must not turn the intermediate below it into a trust anchor.
-  return isTrusted && isTrustAnchor(path.at(-1) ?? leaf, authorities) ? { ...any, path } : any;
+  return isTrusted && isTrustAnchor(path.at(-1) ?? leaf, cas) ? { ...any, path } : any;
 }
 
 /**
@@ -184,46 +182,44 @@ function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Cer
 }
 
 /** An expired CA is an error only if no other is valid: it must not keep the others from being used. */
-function checkAuthorities(authorities: readonly X509Certificate[], source: string, time: Time): void {
-  const strange = authorities.find((one) => !isAuthority(one));
-  if (strange !== undefined) {
+function checkCas(cas: readonly X509Certificate[], source: string, time: Time): void {
+  const nonCa = cas.find((one) => !isCaCertificate(one));
+  if (nonCa !== undefined) {
     throw new KvorumError(
       'CONFIG',
-      `${source} has a certificate that may not sign others (${oneLine(strange.subject)}): a CA needs basicConstraints CA:TRUE and the key usage keyCertSign`,
+      `${source} has a certificate that may not sign others (${oneLine(nonCa.subject)}): a CA needs basicConstraints CA:TRUE and the key usage keyCertSign`,
     );
   }
-  if (authorities.some((one) => isCurrent(one, time))) return;
-  for (const authority of authorities) checkTimes(authority, source, time);
+  if (cas.some((one) => isCurrent(one, time))) return;
+  for (const ca of cas) checkTimes(ca, source, time);
 }
 
 function checkTimes(certificate: X509Certificate, source: string, time: Time): void {
   if (isCurrent(certificate, time)) return;
   const { subject, validFrom, validTo } = certificate;
-  const who = `${source} (${oneLine(subject)})`;
+  const label = `${source} (${oneLine(subject)})`;
   if (expiryMsOf(certificate) < time.nowMs) {
-    const advice = isAuthority(certificate) ? '' : ': renew it (kvorum cert renew)';
-    throw new KvorumError('CONFIG', `${who} has expired (it was valid until ${validTo})${advice}`);
+    const advice = isCaCertificate(certificate) ? '' : ': renew it (kvorum cert renew)';
+    throw new KvorumError('CONFIG', `${label} has expired (it was valid until ${validTo})${advice}`);
   }
   throw new KvorumError(
     'CONFIG',
-    `${who} is not valid until ${validFrom}, and this machine's clock reads ${new Date(time.nowMs).toUTCString()}`,
+    `${label} is not valid until ${validFrom}, and this machine's clock reads ${new Date(time.nowMs).toUTCString()}`,
   );
 }
 
 /** Explains where the chain breaks off. */
 function untrustedError(
   { leaf, path, presented }: Chain,
-  authorities: readonly X509Certificate[],
+  cas: readonly X509Certificate[],
   source: string,
   caSource: string,
 ): KvorumError {
   const top = path.at(-1) ?? leaf;
-  const namesakes = [...authorities, ...presented].filter(
-    (one) => one.subject === top.issuer && !path.includes(one),
-  );
+  const namesakes = [...cas, ...presented].filter((one) => one.subject === top.issuer && !path.includes(one));
   const signer = namesakes.find((one) => top.verify(one.publicKey));
   let cause = `: add that CA to ${caSource} or, if it is an intermediate, to ${source}`;
-  if (signer !== undefined && !isAuthority(signer)) {
+  if (signer !== undefined && !isCaCertificate(signer)) {
     cause = ', which may not sign others: a CA needs basicConstraints CA:TRUE and the key usage keyCertSign';
   } else if (signer !== undefined) {
     cause = ', and its authority key identifier names another certificate of that CA: reissue it';

@@ -55,7 +55,7 @@ export function elementsOf(bytes: Uint8Array): Element[] {
   for (let start = 0; start < bytes.length;) {
     const { from, length } = readLength(bytes, start + 1);
     const end = from + length;
-    if (end > bytes.length) throw broken();
+    if (end > bytes.length) throw malformed();
     const tag = bytes[start] as number;
     elements.push({ tag, content: bytes.subarray(from, end), bytes: bytes.subarray(start, end) });
     start = end;
@@ -73,17 +73,17 @@ function encodeLength(length: number): Uint8Array {
 /** Parses the length at offset `at`. `from` is where the content starts. */
 function readLength(bytes: Uint8Array, at: number): { readonly from: number; readonly length: number } {
   const first = bytes[at];
-  if (first === undefined) throw broken();
+  if (first === undefined) throw malformed();
   if (first < 0x80) return { from: at + 1, length: first };
   const count = first & 0x7f;
   // No certificate has an element of 16 MiB. A count of 0 means indefinite length, which DER forbids.
-  if (count === 0 || count > 3) throw broken();
+  if (count === 0 || count > 3) throw malformed();
   let length = 0;
   for (let i = 1; i <= count; i++) length = length * 256 + (bytes[at + i] ?? NaN);
-  if (Number.isNaN(length)) throw broken();
+  if (Number.isNaN(length)) throw malformed();
   return { from: at + 1 + count, length };
 }
 
-function broken(): KvorumError {
+function malformed(): KvorumError {
   return new KvorumError('IDENTITY', 'the certificate is malformed: a field is truncated');
 }

@@ -17,8 +17,8 @@ export function isName(text: string): boolean {
   return namePattern.test(text);
 }
 
-export function uriOf({ cluster, kind, name: own }: Identity): string {
-  return `${identityScheme}${cluster}/${kind}/${own}`;
+export function uriOf({ cluster, kind, name: localName }: Identity): string {
+  return `${identityScheme}${cluster}/${kind}/${localName}`;
 }
 
 /**
@@ -42,7 +42,7 @@ export function identityOfUri(uri: string): Identity | undefined {
 
 /** Parses `node/<id>` or `user/<name>`. */
 export function identityAt(cluster: string, path: string): Identity | undefined {
-  const [, kind, own] = pathPattern.exec(path) ?? [];
-  if (kind === undefined || own === undefined) return undefined;
-  return { cluster, kind: kind === 'node' ? 'node' : 'user', name: own };
+  const [, kind, localName] = pathPattern.exec(path) ?? [];
+  if (kind === undefined || localName === undefined) return undefined;
+  return { cluster, kind: kind === 'node' ? 'node' : 'user', name: localName };
 }

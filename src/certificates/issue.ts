@@ -24,7 +24,7 @@ export interface Validity {
 }
 
 /** A CA that can sign. */
-export interface Authority {
+export interface SigningCa {
   readonly certificate: X509Certificate;
   readonly key: KeyObject;
 }
@@ -52,17 +52,17 @@ const keyIdTag = 0x80;
 const signsCertificates = element(tags.bitString, Buffer.of(1, 0x06));
 const signsHandshakes = element(tags.bitString, Buffer.of(7, 0x80));
 
-export function makeKey(): KeyObject {
+export function generateKey(): KeyObject {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 }
 
 /** Creates a cluster's self-signed CA certificate in PEM. Throws `CONFIG` unless the key is an EC key. */
-export function makeAuthority(cluster: string, key: KeyObject, validity: Validity): string {
+export function createCa(cluster: string, key: KeyObject, validity: Validity): string {
   const name = nameOf(cluster, 'authority');
   const keyId = keyIdOf(createPublicKey(key));
   const extensions = [
     // Path length 0: no intermediate CAs.
-    extension(extensionIds.basicConstraints, sequence(yes, element(tags.integer, Buffer.of(0))), true),
+    extension(extensionIds.basicConstraints, sequence(derTrue, element(tags.integer, Buffer.of(0))), true),
     extension(extensionIds.keyUsage, signsCertificates, true),
     extension(extensionIds.subjectKeyId, element(tags.octetString, keyId)),
     extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, keyId))),
@@ -71,15 +71,15 @@ export function makeAuthority(cluster: string, key: KeyObject, validity: Validit
 }
 
 /** The cluster name in a CA created by kvorum; `undefined` for an external CA. */
-export function clusterOf(authority: X509Certificate): string | undefined {
-  const [, cluster = ''] = /^O=kvorum (.+)\nCN=authority$/.exec(authority.subject) ?? [];
+export function clusterOf(ca: X509Certificate): string | undefined {
+  const [, cluster = ''] = /^O=kvorum (.+)\nCN=authority$/.exec(ca.subject) ?? [];
   if (!isName(cluster)) return undefined;
   // Compare the bytes, because different subjects can have the same text form.
-  return Buffer.from(nameOf(cluster, 'authority')).equals(subjectBytesOf(authority)) ? cluster : undefined;
+  return Buffer.from(nameOf(cluster, 'authority')).equals(subjectBytesOf(ca)) ? cluster : undefined;
 }
 
 /** Issues a leaf certificate in PEM. Throws `CONFIG` unless the CA has an EC key. */
-export function issue({ certificate, key }: Authority, leaf: Leaf): string {
+export function issue({ certificate, key }: SigningCa, leaf: Leaf): string {
   const { identity, hosts, publicKey, validity } = leaf;
   const isNode = identity.kind === 'node';
   const uses = (isNode ? [purposes.server, purposes.client] : [purposes.client]).map(objectId);
@@ -136,11 +136,11 @@ function signed(key: KeyObject, { issuer, subject, publicKey, validity, extensio
   ).toString();
 }
 
-const yes = element(tags.boolean, Buffer.of(0xff));
+const derTrue = element(tags.boolean, Buffer.of(0xff));
 
 function extension(id: string, content: Uint8Array, isCritical = false): Uint8Array {
   const value = element(tags.octetString, content);
-  return isCritical ? sequence(objectId(id), yes, value) : sequence(objectId(id), value);
+  return isCritical ? sequence(objectId(id), derTrue, value) : sequence(objectId(id), value);
 }
 
 function nameOf(cluster: string, own: string): Uint8Array {

@@ -19,7 +19,7 @@ interface Block {
 }
 
 const marker = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
-const damagedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
+const malformedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
 /** The headers of a key encrypted in OpenSSL's traditional format, as step-ca writes it. */
 const encryptionHeaders = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
 
@@ -104,7 +104,7 @@ function blocksOf({ source, text }: NamedText): Block[] {
     const parts = content.split(marker);
     for (let at = 0; at < parts.length; at += 3) {
       const [between = '', kind, label = ''] = parts.slice(at, at + 3);
-      if (damagedMarker.test(between)) {
+      if (malformedMarker.test(between)) {
         throw configError(
           `${source}: line ${line} is a malformed BEGIN or END line: each side needs five "-"`,
         );

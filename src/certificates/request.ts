@@ -28,41 +28,41 @@ const pattern = new RegExp(
 );
 
 /** Creates a request, signed with the requester's private `key`. */
-export function requestOf({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
-  const said = [
+export function createRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
+  const signedText = [
     'kvorum certificate request 1\n',
     `identity ${uriOf(identity)}\n`,
     hosts.length === 0 ? '' : `hosts ${hosts.join(' ')}\n`,
     createPublicKey(key).export({ type: 'spki', format: 'pem' }),
   ].join('');
-  return `${said}signature ${sign(digestOf(key), Buffer.from(said), key).toString('base64')}\n`;
+  return `${signedText}signature ${sign(digestOf(key), Buffer.from(signedText), key).toString('base64')}\n`;
 }
 
 /** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
 export function readRequest({ source, text }: NamedText): Subject {
-  const refuse = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
-  const [, said, uri = '', hostList = '', keyText = '', signature = ''] =
+  const reject = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
+  const [, signedText, uri = '', hostList = '', keyText = '', signature = ''] =
     pattern.exec(text.replaceAll('\r\n', '\n')) ?? [];
-  if (said === undefined) {
-    throw refuse(
+  if (signedText === undefined) {
+    throw reject(
       'is not a certificate request, or has an unsupported format: create it with this version of kvorum',
     );
   }
   const publicKey = readPublicKey(keyText);
-  if (publicKey === undefined) throw refuse('has a public key that cannot be read: create a new request');
-  if (!verify(digestOf(publicKey), Buffer.from(said), publicKey, Buffer.from(signature, 'base64'))) {
-    throw refuse(
+  if (publicKey === undefined) throw reject('has a public key that cannot be read: create a new request');
+  if (!verify(digestOf(publicKey), Buffer.from(signedText), publicKey, Buffer.from(signature, 'base64'))) {
+    throw reject(
       'has an invalid signature (it was modified, or signed with another key): create a new request',
     );
   }
   const identity = identityOfUri(uri);
-  if (identity === undefined) throw refuse(`asks for ${uri}, which names neither a node nor a user`);
+  if (identity === undefined) throw reject(`asks for ${uri}, which names neither a node nor a user`);
   const hosts = hostList === '' ? [] : hostList.split(' ');
-  const broken = hosts.find((host) => hostOf(host) !== host);
-  if (broken !== undefined) throw refuse(`asks for ${broken}, which is not a valid host`);
-  if (hosts.length > hostsMax) throw refuse(`asks for ${hosts.length} hosts, over the limit of ${hostsMax}`);
+  const invalid = hosts.find((host) => hostOf(host) !== host);
+  if (invalid !== undefined) throw reject(`asks for ${invalid}, which is not a valid host`);
+  if (hosts.length > hostsMax) throw reject(`asks for ${hosts.length} hosts, over the limit of ${hostsMax}`);
   if (identity.kind === 'user' && hosts.length > 0)
-    throw refuse('asks for hosts, which a user certificate cannot have');
+    throw reject('asks for hosts, which a user certificate cannot have');
   return { identity, hosts, publicKey };
 }
 

@@ -86,9 +86,9 @@ function fieldsOf({ raw }: X509Certificate): Element[] {
   return elementsOf(elementsOf(whole)[0]?.content ?? whole);
 }
 
-/** Whether `authority` issued the certificate, by both name and signature. */
-export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
-  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+/** Whether `ca` issued the certificate, by both name and signature. */
+export function isSignedBy(certificate: X509Certificate, ca: X509Certificate): boolean {
+  return certificate.checkIssued(ca) && certificate.verify(ca.publicKey);
 }
 
 /** Whether the certificate names itself as its issuer, as a root does. */
@@ -98,7 +98,7 @@ export function isSelfIssued(certificate: X509Certificate): boolean {
 }
 
 /** Whether it may sign certificates. OpenSSL also accepts a version 1 root, which has no extensions. */
-export function isAuthority(certificate: X509Certificate): boolean {
+export function isCaCertificate(certificate: X509Certificate): boolean {
   return certificate.ca || (isSelfIssued(certificate) && fieldsOf(certificate)[0]?.tag !== fieldTags.version);
 }
 

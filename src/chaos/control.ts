@@ -29,22 +29,18 @@ export interface NodeControl {
   signal(nodeId: string, signal: 'SIGSTOP' | 'SIGCONT'): void;
   isRunning(nodeId: string): boolean;
   /**
-   * Reissues all certificates while they are in use. With `replacesAuthority` it also rotates the CA in the
+   * Reissues all certificates while they are in use. With `rotatesCa` it also rotates the CA in the
    * steps of `kvorum cert rotate`, pausing after all nodes have picked up each step. Resolves with a
    * description, or `undefined` if the cluster has no certificates, a renewal is in progress, or `signal` was
    * aborted.
    */
-  renewCertificates(
-    replacesAuthority: boolean,
-    pauseMs: number,
-    signal: AbortSignal,
-  ): Promise<string | undefined>;
+  renewCertificates(rotatesCa: boolean, pauseMs: number, signal: AbortSignal): Promise<string | undefined>;
   /** Removes the member or destroys its machine, and deletes its data. Resolves when that is done. */
-  takeAway(nodeId: string, departure: Departure): Promise<void>;
+  removeNode(nodeId: string, departure: Departure): Promise<void>;
   /** Starts a new node in place of one that left. Resolves when it is a voter. */
   join(nodeId: string): Promise<void>;
   /** The nodes that left and are not voters again yet. */
-  readonly withoutVote: readonly string[];
+  readonly nonVoters: readonly string[];
   /** Saves a backup and returns its last revision, or `undefined` if `signal` was aborted first. */
   saveBackup(signal: AbortSignal): Promise<number | undefined>;
   /**
@@ -53,14 +49,14 @@ export interface NodeControl {
    */
   rescue(nodeIds: readonly string[]): Promise<{ readonly nodeId: string; readonly revision: number }>;
   /** Stops all nodes and deletes their data. */
-  loseAll(): Promise<void>;
+  destroyAll(): Promise<void>;
   /** Restarts all nodes from the last backup. Resolves when all of them are voters. */
   restore(): Promise<void>;
   stopAll(): Promise<void>;
 }
 
 /** The result of comparing the mirror with the cluster under test after the faults ended. */
-export interface Mirrored {
+export interface MirrorResult {
   readonly keys: number;
   /** Keys that differ between the two clusters. */
   readonly different: readonly string[];
@@ -77,7 +73,7 @@ export interface MirrorControl {
    */
   start(signal: AbortSignal): Promise<void>;
   /** Switches over to the mirror. Resolves with `undefined` if the signal was aborted first. */
-  finish(signal: AbortSignal): Promise<Mirrored | undefined>;
+  finish(signal: AbortSignal): Promise<MirrorResult | undefined>;
   stop(): Promise<void>;
 }
 
@@ -95,12 +91,12 @@ export interface UnexpectedExit {
 }
 
 /** A node reported corruption on its disk. */
-export interface NoticedDamage {
+export interface DetectedCorruption {
   readonly nodeId: string;
   readonly atNs: number;
 }
 
-export interface LoadEnd {
+export interface LoadExit {
   /** True if the process exited by itself with code 0. */
   readonly isOrdinary: boolean;
   /** `code 1`, `SIGKILL`, or why it could not be started. */
@@ -111,7 +107,7 @@ export interface LoadEnd {
 export interface LoadProcess {
   send(command: LoadCommand): void;
   /** Resolves when the process has exited. No report arrives after that. */
-  readonly ended: Promise<LoadEnd>;
+  readonly ended: Promise<LoadExit>;
   kill(): void;
 }
 

@@ -3,6 +3,6 @@
 import type { TlsOptions } from '../client/index.js';
 
 /** Returns a callback, which makes the client reread the files for later connections. */
-export function readAgain(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
+export function reloadingTls(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
   return tls === undefined ? undefined : () => tls;
 }

@@ -3,10 +3,10 @@
 
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
-import { Obstacles } from './obstacles.js';
+import { Obstacles } from './fault-attribution.js';
 import type { Leadership } from './observer.js';
 import type { ChaosEvidence } from './run.js';
-import { duration } from './words.js';
+import { formatDuration } from './format.js';
 
 export interface LeaderChange {
   /** When the new leader was first seen. */
@@ -28,7 +28,7 @@ export interface LeaderGap {
   readonly reason: string;
 }
 
-export interface LeadershipStory {
+export interface LeadershipAnalysis {
   /** The fraction of the load time that had a leader, 0 to 1. */
   readonly ledShare: number;
   readonly changes: readonly LeaderChange[];
@@ -46,36 +46,42 @@ const gapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
 /** A warning that the leader reported within this time before losing leadership may be the cause. */
 const beforeNs = 5e9;
 
-type Told = Pick<ChaosEvidence, 'troubles'> & { readonly obstacles: Obstacles };
+type Observations = Pick<ChaosEvidence, 'troubles'> & { readonly obstacles: Obstacles };
 
-export function leadershipOf(evidence: ChaosEvidence): LeadershipStory {
+export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
   const { leaderships, troubles, loss, loadFromNs, loadToNs } = evidence;
-  const told = { troubles, obstacles: new Obstacles(evidence) };
+  const observations = { troubles, obstacles: new Obstacles(evidence) };
   // A restored cluster resumes from the backup's term, so its terms are ordered separately.
-  const lifeOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
-  const byTerm = [...leaderships].sort((a, b) => lifeOf(a) - lifeOf(b) || a.term - b.term);
-  const changes = byTerm.slice(1).map((next, i) => changeOf(byTerm[i] ?? next, next, told));
-  const holes = holesBetween(byTerm, loadFromNs, loadToNs);
+  const incarnationOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
+  const byTerm = [...leaderships].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
+  const changes = byTerm.slice(1).map((next, i) => changeOf(byTerm[i] ?? next, next, observations));
+  const holes = leaderlessPeriods(byTerm, loadFromNs, loadToNs);
   const withoutNs = holes.reduce((sum, [from, to]) => sum + to - from, 0);
   return {
     ledShare: 1 - withoutNs / Math.max(1, loadToNs - loadFromNs),
     changes,
     gaps: holes
       .filter(([from, to]) => to - from >= gapNsMin)
-      .map(([from, to]) => ({ fromNs: from, toNs: to, reason: reasonOfGap(from, to, changes, told) })),
+      .map(([from, to]) => ({
+        fromNs: from,
+        toNs: to,
+        reason: reasonOfGap(from, to, changes, observations),
+      })),
   };
 }
 
-function changeOf(last: Leadership, next: Leadership, told: Told): LeaderChange {
+function changeOf(last: Leadership, next: Leadership, observations: Observations): LeaderChange {
   const lostNs = Math.min(last.lostNs ?? Infinity, next.fromNs);
   const ledNs = Math.min(last.toNs, lostNs);
-  const moments = told.obstacles.within(ledNs - aftermathNs, lostNs);
-  const faults = moments
-    .turns(ledNs, lostNs)
-    .map((atNs) => moments.against(last.node, atNs, aftermathNs))
+  const window = observations.obstacles.within(ledNs - aftermathNs, lostNs);
+  const faults = window
+    .boundaries(ledNs, lostNs)
+    .map((atNs) => window.blocking(last.node, atNs, aftermathNs))
     .find((found) => found.length > 0);
-  const said = (): string => saidBy(last.node, Math.max(last.fromNs, ledNs - beforeNs), lostNs, told);
-  const reason = faults === undefined ? `no fault obstructed ${last.node}; ${said()}` : faultWords(faults);
+  const nodeStatus = (): string =>
+    describeNode(last.node, Math.max(last.fromNs, ledNs - beforeNs), lostNs, observations);
+  const reason =
+    faults === undefined ? `no fault obstructed ${last.node}; ${nodeStatus()}` : describeFaults(faults);
   return {
     atNs: next.fromNs,
     from: last.node,
@@ -87,7 +93,7 @@ function changeOf(last: Leadership, next: Leadership, told: Told): LeaderChange 
 }
 
 /** The periods without a leader. */
-function holesBetween(
+function leaderlessPeriods(
   leaderships: readonly Leadership[],
   fromNs: number,
   toNs: number,
@@ -107,46 +113,55 @@ function reasonOfGap(
   fromNs: number,
   toNs: number,
   changes: readonly LeaderChange[],
-  { troubles, obstacles }: Told,
+  { troubles, obstacles }: Observations,
 ): string {
-  const moments = obstacles.within(fromNs, toNs);
-  const turns = moments.turns(fromNs, toNs);
+  const window = obstacles.within(fromNs, toNs);
+  const boundaries = window.boundaries(fromNs, toNs);
   const blocking = new Set<FaultRecord>();
   let blockedNs = 0;
-  for (const [i, from] of turns.slice(0, -1).entries()) {
-    const to = turns[i + 1] ?? from;
-    const faults = moments.againstAll((from + to) / 2);
+  for (const [i, from] of boundaries.slice(0, -1).entries()) {
+    const to = boundaries[i + 1] ?? from;
+    const faults = window.blockingAll((from + to) / 2);
     if (faults.length > 0) blockedNs += to - from;
     for (const fault of faults) blocking.add(fault);
   }
   const reasons: string[] = [];
   if (blockedNs > 0) {
     const part =
-      toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${duration(blockedNs / 1e6)} of that time, `;
-    reasons.push(`${part}no quorum was possible: ${faultWords([...blocking])}`);
+      toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${formatDuration(blockedNs / 1e6)} of that time, `;
+    reasons.push(`${part}no quorum was possible: ${describeFaults([...blocking])}`);
   }
   const change = changes.find(({ atNs }) => atNs >= toNs);
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
   // A gap no longer than a normal election needs no further explanation.
   if (toNs - fromNs - blockedNs > aftermathNs) {
-    const words = longest(troubles, fromNs, toNs);
-    if (words !== undefined) reasons.push(words);
+    const description = longestWarning(troubles, fromNs, toNs);
+    if (description !== undefined) reasons.push(description);
   }
   return reasons.length === 0 ? 'no node reported a reason' : reasons.join('; ');
 }
 
 /** Describes the node's own warning in that period, or that it had none or did not respond. */
-function saidBy(node: string, fromNs: number, toNs: number, { troubles, obstacles }: Told): string {
+function describeNode(
+  node: string,
+  fromNs: number,
+  toNs: number,
+  { troubles, obstacles }: Observations,
+): string {
   const own = troubles.filter((trouble) => trouble.node === node);
-  const words = longest(own, fromNs, toNs);
-  if (words !== undefined) return words;
+  const description = longestWarning(own, fromNs, toNs);
+  if (description !== undefined) return description;
   const silentMs = obstacles.silence(node, fromNs, toNs).freeNs / 1e6;
   if (silentMs === 0) return 'it reported no warning';
-  return `it did not respond for ${duration(silentMs)}, which suggests an overloaded machine`;
+  return `it did not respond for ${formatDuration(silentMs)}, which suggests an overloaded machine`;
 }
 
 /** The warning that was active longest in that period, with the node that reported it. */
-function longest(troubles: ChaosEvidence['troubles'], fromNs: number, toNs: number): string | undefined {
+function longestWarning(
+  troubles: ChaosEvidence['troubles'],
+  fromNs: number,
+  toNs: number,
+): string | undefined {
   let found: { readonly words: string; readonly ns: number } | undefined;
   for (const trouble of troubles) {
     const ns = Math.min(trouble.toNs, toNs) - Math.max(trouble.fromNs, fromNs);
@@ -156,7 +171,9 @@ function longest(troubles: ChaosEvidence['troubles'], fromNs: number, toNs: numb
   return found?.words;
 }
 
-function faultWords(faults: readonly FaultRecord[]): string {
-  const words = faults.map(({ id, kind, nodes }) => `fault ${id} (${kind}: ${nodes.join(', ')})`);
-  return words.length > 4 ? `${words.slice(0, 4).join(', ')} and ${words.length - 4} more` : words.join(', ');
+function describeFaults(faults: readonly FaultRecord[]): string {
+  const description = faults.map(({ id, kind, nodes }) => `fault ${id} (${kind}: ${nodes.join(', ')})`);
+  return description.length > 4
+    ? `${description.slice(0, 4).join(', ')} and ${description.length - 4} more`
+    : description.join(', ');
 }

@@ -28,7 +28,7 @@ interface Link {
 }
 
 /** The dialer ID of a proxy that all members share, so that the real dialer is unknown. */
-export const anyone = '*';
+export const anyDialer = '*';
 
 export class Links {
   private readonly links: Link[] = [];
@@ -93,7 +93,7 @@ export class Links {
   private apply(): void {
     for (const { from, to, proxy } of this.links) {
       proxy.setRefusing([...this.rules].some((rule) => rule.refuses?.(from, to) === true));
-      if (from !== anyone) proxy.setFlows(this.flow(from, to), this.flow(to, from));
+      if (from !== anyDialer) proxy.setFlows(this.flow(from, to), this.flow(to, from));
       else proxy.setFlows(this.mildest(to, 'arriving'), this.mildest(to, 'leaving'));
     }
   }
@@ -102,11 +102,11 @@ export class Links {
    * The mildest of the flows between this node and the others. A shared proxy uses it because it cannot
    * identify the dialer.
    */
-  private mildest(node: string, way: 'arriving' | 'leaving'): Flow {
+  private mildest(node: string, direction: 'arriving' | 'leaving'): Flow {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
-      way === 'arriving' ? this.flow(other, node) : this.flow(node, other),
+      direction === 'arriving' ? this.flow(other, node) : this.flow(node, other),
     );
     const [first = freeFlow, ...more] = flows;
     return more.reduce(
@@ -117,14 +117,14 @@ export class Links {
 
   private flow(from: string, to: string): Flow {
     let flow = freeFlow;
-    for (const rule of this.rules) flow = worse(flow, rule.flow?.(from, to) ?? {});
+    for (const rule of this.rules) flow = combineFlows(flow, rule.flow?.(from, to) ?? {});
     return flow;
   }
 }
 
 const modes: readonly Flow['mode'][] = ['pass', 'hold', 'drop'];
 
-function worse(flow: Flow, more: Partial<Flow>): Flow {
+function combineFlows(flow: Flow, more: Partial<Flow>): Flow {
   const mode = modes[Math.max(modes.indexOf(flow.mode), modes.indexOf(more.mode ?? 'pass'))] ?? 'pass';
   return {
     mode,

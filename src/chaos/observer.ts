@@ -10,7 +10,7 @@ import {
   type TlsOptions,
 } from '../client/index.js';
 import { pause, type RunClock } from './clock.js';
-import { readAgain } from './credentials.js';
+import { reloadingTls } from './credentials.js';
 
 export interface ObservedNode {
   readonly id: string;
@@ -42,7 +42,7 @@ export interface Leadership {
 }
 
 /** A warning in a node's status, and the period in which it was reported. */
-export interface Trouble {
+export interface NodeWarning {
   readonly node: string;
   readonly words: string;
   readonly fromNs: number;
@@ -50,17 +50,17 @@ export interface Trouble {
 }
 
 const intervalMs = 100;
-const answerTimeoutMs = 400;
+const statusTimeoutMs = 400;
 /** The number of indexes whose state hash is remembered. The oldest are evicted first. */
 const hashesMax = 50_000;
 const phasesMax = 200_000;
-const troublesMax = 50_000;
+const warningsMax = 50_000;
 const problemsMax = 20;
 
 export class Observer {
   readonly phases: NodePhase[] = [];
   readonly leaderships: Leadership[] = [];
-  readonly troubles: Trouble[] = [];
+  readonly troubles: NodeWarning[] = [];
   /** Messages for the first violations found. */
   readonly problems: string[] = [];
   private readonly nodes: readonly ObservedNode[];
@@ -69,9 +69,9 @@ export class Observer {
   private readonly clients = new Map<string, KvorumClient>();
   private readonly latest = new Map<string, NodeReport>();
   /** When each node's latest status was requested. */
-  private readonly latestAskedNs = new Map<string, number>();
+  private readonly latestRequestedNs = new Map<string, number>();
   private readonly latestPhases = new Map<string, NodePhase>();
-  private readonly latestTroubles = new Map<string, Trouble>();
+  private readonly latestWarnings = new Map<string, NodeWarning>();
   private readonly hashes = new Map<number, { readonly hash: string; readonly node: string }>();
   private readonly stopping = new AbortController();
   private watching: Promise<unknown> = Promise.resolve();
@@ -86,7 +86,7 @@ export class Observer {
   async start(): Promise<void> {
     for (const { id, address } of this.nodes) {
       const limits = { dialTimeoutMs: 500, reconnectMsMax: 200, pingAfterMs: 500, pongTimeoutMs: 500 };
-      const tls = readAgain(this.tls);
+      const tls = reloadingTls(this.tls);
       const client = await connect({ endpoints: [address], tls, endpointsOnly: true, lazy: true, limits });
       this.clients.set(id, client);
     }
@@ -124,10 +124,10 @@ export class Observer {
   }
 
   /** Whether the node's latest status was requested after `afterNs` and shows it as running. */
-  isWhole(nodeId: string, afterNs: number): boolean {
+  isHealthy(nodeId: string, afterNs: number): boolean {
     const report = this.latest.get(nodeId);
-    const askedNs = this.latestAskedNs.get(nodeId) ?? 0;
-    return askedNs > afterNs && report?.reachable === true && report.state === 'running';
+    const requestedNs = this.latestRequestedNs.get(nodeId) ?? 0;
+    return requestedNs > afterNs && report?.reachable === true && report.state === 'running';
   }
 
   /** Why the nodes have not converged, or `undefined` if they all have the same state and a leader. */
@@ -151,20 +151,20 @@ export class Observer {
   private async watch(nodeId: string): Promise<void> {
     const { signal } = this.stopping;
     while (!signal.aborted) {
-      const askedNs = this.clock.nowNs();
-      const report = await this.ask(nodeId);
+      const requestedNs = this.clock.nowNs();
+      const report = await this.fetchStatus(nodeId);
       if (signal.aborted) return;
       this.latest.set(nodeId, report);
-      this.latestAskedNs.set(nodeId, askedNs);
+      this.latestRequestedNs.set(nodeId, requestedNs);
       this.note(nodeId, report);
       await pause(intervalMs, signal);
     }
   }
 
-  private async ask(nodeId: string): Promise<NodeReport> {
+  private async fetchStatus(nodeId: string): Promise<NodeReport> {
     const down: NodeReport = { id: nodeId, address: '', reachable: false };
     try {
-      const status = await this.clients.get(nodeId)?.status({ timeoutMs: answerTimeoutMs });
+      const status = await this.clients.get(nodeId)?.status({ timeoutMs: statusTimeoutMs });
       return status?.nodes[0] ?? down;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
@@ -186,12 +186,12 @@ export class Observer {
       this.latestPhases.set(nodeId, phase);
     }
     if (!reachable) {
-      this.latestTroubles.delete(nodeId);
+      this.latestWarnings.delete(nodeId);
       return;
     }
     if (role === 'leader') this.noteLeader(nodeId, term, nowNs);
     else this.noteLoss(nodeId, nowNs);
-    this.noteTrouble(nodeId, report.trouble ?? '', nowNs);
+    this.noteWarning(nodeId, report.trouble ?? '', nowNs);
     this.noteHash(nodeId, report);
   }
 
@@ -202,7 +202,7 @@ export class Observer {
       return;
     }
     if (known !== undefined) {
-      this.complain(`${known.node} and ${node} both lead in term ${term}`);
+      this.addProblem(`${known.node} and ${node} both lead in term ${term}`);
       return;
     }
     this.noteLoss(node, nowNs);
@@ -215,15 +215,15 @@ export class Observer {
     if (last !== undefined) last.lostNs ??= nowNs;
   }
 
-  private noteTrouble(node: string, words: string, nowNs: number): void {
-    const latest = this.latestTroubles.get(node);
+  private noteWarning(node: string, description: string, nowNs: number): void {
+    const latest = this.latestWarnings.get(node);
     if (latest !== undefined) latest.toNs = nowNs;
-    if (latest?.words === words) return;
-    this.latestTroubles.delete(node);
-    if (words === '' || this.troubles.length >= troublesMax) return;
-    const trouble = { node, words, fromNs: nowNs, toNs: nowNs };
-    this.troubles.push(trouble);
-    this.latestTroubles.set(node, trouble);
+    if (latest?.words === description) return;
+    this.latestWarnings.delete(node);
+    if (description === '' || this.troubles.length >= warningsMax) return;
+    const warning = { node, words: description, fromNs: nowNs, toNs: nowNs };
+    this.troubles.push(warning);
+    this.latestWarnings.set(node, warning);
   }
 
   /** The state hash at an index must be the same on every node and at all times. */
@@ -235,13 +235,13 @@ export class Observer {
       const oldest = this.hashes.size > hashesMax ? this.hashes.keys().next().value : undefined;
       if (oldest !== undefined) this.hashes.delete(oldest);
     } else if (known.hash !== stateHash) {
-      this.complain(
+      this.addProblem(
         `state hashes differ at index ${stateHashIndex}: ${known.node} has ${known.hash}, ${node} has ${stateHash}`,
       );
     }
   }
 
-  private complain(problem: string): void {
+  private addProblem(problem: string): void {
     if (this.problems.length < problemsMax && !this.problems.includes(problem)) this.problems.push(problem);
   }
 }

@@ -271,7 +271,7 @@ export const faultNames = Object.keys(faultKinds) as FaultName[];
 export const fatalFaults: readonly FaultName[] = ['loss', 'rescue'];
 
 /** Faults that need a cluster with TLS. */
-export const certifiedFaults: readonly FaultName[] = ['certificates'];
+export const tlsFaults: readonly FaultName[] = ['certificates'];
 
 /**
  * The defaults omit the fatal faults, which lose acknowledged writes by design. They also omit `rot`: LevelDB
@@ -279,7 +279,7 @@ export const certifiedFaults: readonly FaultName[] = ['certificates'];
  * wrong responses, but no recovery either.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
-  (name) => name !== 'rot' && !fatalFaults.includes(name) && !certifiedFaults.includes(name),
+  (name) => name !== 'rot' && !fatalFaults.includes(name) && !tlsFaults.includes(name),
 );
 
 /** The faults that affect only client links, and so work on an external cluster. */
@@ -318,23 +318,23 @@ export interface PlanOptions {
 }
 
 /** The fault-free time at the start and at the end of the load. */
-const calmMs = 1_500;
+const quietMs = 1_500;
 const gapMs = [500, 4_000] as const;
 /** The fraction of the load time after which the fatal fault starts. */
 const fatalShare = 0.4;
 /** The time reserved for the fatal fault and the recovery from it. */
 const fatalMs = 12_000;
 /** After this many faults the plan pauses, so that all nodes can catch up. */
-const faultsPerSpell = 8;
+const faultsPerBurst = 8;
 const restMs = 5_000;
 
 export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions): ChaosPlan {
   const prng = new Prng(seed);
   const faults: PlannedFault[] = [];
   const deck = names.flatMap((name) => Array.from({ length: faultKinds[name].weight }, () => name));
-  const endMs = durationMs - calmMs;
-  const fatalAtMs = Math.max(calmMs, Math.round(fatalShare * durationMs));
-  let atMs: number = deck.length === 0 ? fatalAtMs : calmMs;
+  const endMs = durationMs - quietMs;
+  const fatalAtMs = Math.max(quietMs, Math.round(fatalShare * durationMs));
+  let atMs: number = deck.length === 0 ? fatalAtMs : quietMs;
   const chosen = names.filter((name) => fatalFaults.includes(name));
   let fatal = chosen.length > 1 ? prng.pick(chosen) : chosen[0];
   while (deck.length > 0 || fatal !== undefined) {
@@ -356,7 +356,7 @@ export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions
       fatal = undefined;
       atMs += fatalMs;
     }
-    if (faults.length % faultsPerSpell === 0) atMs += restMs;
+    if (faults.length % faultsPerBurst === 0) atMs += restMs;
   }
   return { version: 1, seed, nodes, durationMs, faults };
 }

@@ -11,25 +11,31 @@ import type {
   LaunchLoad,
   LoadProcess,
   MirrorControl,
-  Mirrored,
+  MirrorResult,
   NodeControl,
-  NoticedDamage,
+  DetectedCorruption,
   UnexpectedExit,
 } from './control.js';
 import { Injector, type FaultRecord } from './faults/injector.js';
-import type { Loss } from './faults/loss.js';
+import type { Loss } from './faults/cluster-loss.js';
 import type { Links } from './links.js';
-import { keysThatStay } from './load/leaseholder.js';
+import { waitForExpiry } from './load/leaseholder.js';
 import { describe } from './load/load.js';
 import type { LoadReport } from './load/messages.js';
-import { lookOnceMore } from './load/shop.js';
-import { Observer, type Leadership, type NodePhase, type ObservedNode, type Trouble } from './observer.js';
-import type { FinalShelves, OrderRecord } from './orders.js';
+import { readFinalInventory } from './load/shop.js';
+import {
+  Observer,
+  type Leadership,
+  type NodePhase,
+  type ObservedNode,
+  type NodeWarning,
+} from './observer.js';
+import type { FinalInventory, OrderRecord } from './order-check.js';
 import type { ChaosPlan } from './plan.js';
-import type { HeldRecord } from './held.js';
-import type { LeasedRecord } from './leased.js';
-import type { WatchedRecord } from './watched.js';
-import { counted } from './words.js';
+import type { LockRecord } from './lock-check.js';
+import type { LeaseRecord } from './lease-check.js';
+import type { WatcherRecord } from './watch-check.js';
+import { formatCount } from './format.js';
 
 export interface ChaosOptions {
   readonly plan: ChaosPlan;
@@ -53,7 +59,7 @@ export interface ChaosOptions {
   onOrders(orders: readonly OrderRecord[]): void;
   onFault(record: FaultRecord): void;
   /** Called with a description of each phase as it begins. */
-  onPhase(words: string, isLoad?: boolean): void;
+  onPhase(description: string, isLoad?: boolean): void;
 }
 
 export type Convergence =
@@ -72,27 +78,27 @@ export interface ChaosEvidence {
   /** In the order in which they were reported. */
   readonly orders: readonly OrderRecord[];
   /** The records of all watchers, each watcher's in delivery order. */
-  readonly watched: readonly WatchedRecord[];
+  readonly watched: readonly WatcherRecord[];
   /** The records of all lock holders. */
-  readonly held: readonly HeldRecord[];
+  readonly held: readonly LockRecord[];
   /** The records of all lease holders. */
-  readonly leased: readonly LeasedRecord[];
+  readonly leased: readonly LeaseRecord[];
   /** Lease keys that did not expire after the faults ended, or `undefined` if they could not be read. */
   readonly leasedKeysLeft: readonly string[] | undefined;
   /** The shop's final state, or `undefined` if it could not be read. */
-  readonly finalShelves: FinalShelves | undefined;
+  readonly finalInventory: FinalInventory | undefined;
   readonly faults: readonly FaultRecord[];
   /** Set if the cluster was lost and restored from a backup. */
   readonly loss?: Loss;
-  readonly mirrored?: Mirrored;
+  readonly mirrored?: MirrorResult;
   readonly phases: readonly NodePhase[];
   /** In the order in which they were noticed. */
   readonly leaderships: readonly Leadership[];
-  readonly troubles: readonly Trouble[];
+  readonly troubles: readonly NodeWarning[];
   /** The violations that the observer found. */
   readonly problems: readonly string[];
   readonly exits: readonly UnexpectedExit[];
-  readonly noticed: readonly NoticedDamage[];
+  readonly noticed: readonly DetectedCorruption[];
   readonly convergence: Convergence;
   /** The store's final revision. Set only if the store started empty and all nodes agree. */
   readonly finalRevision: number | undefined;
@@ -106,7 +112,7 @@ export interface ChaosEvidence {
   readonly endNs: number;
 }
 
-const formTimeoutMs = 60_000;
+const bootstrapTimeoutMs = 60_000;
 const convergeTimeoutMs = 90_000;
 /**
  * Many times the longest TTL, because leases do not expire while the leader is starved of CPU or there is
@@ -127,25 +133,25 @@ export class ChaosRun {
   /** The observer of the cluster before it was lost. */
   private earlier: Observer | undefined;
   private loss: Loss | undefined;
-  private mirrored: Mirrored | undefined;
+  private mirrored: MirrorResult | undefined;
   private readonly injector: Injector;
   private readonly interrupting = new AbortController();
   private readonly operations: HistoryOperation[] = [];
   private readonly orders: OrderRecord[] = [];
-  private readonly watched: WatchedRecord[] = [];
-  private readonly held: HeldRecord[] = [];
-  private readonly leased: LeasedRecord[] = [];
+  private readonly watched: WatcherRecord[] = [];
+  private readonly held: LockRecord[] = [];
+  private readonly leased: LeaseRecord[] = [];
   private leasedKeysLeft: readonly string[] | undefined;
-  private finalShelves: FinalShelves | undefined;
+  private finalInventory: FinalInventory | undefined;
   private readonly faults: FaultRecord[] = [];
   private readonly exits: UnexpectedExit[] = [];
-  private readonly noticed: NoticedDamage[] = [];
+  private readonly noticed: DetectedCorruption[] = [];
   private changing: Promise<unknown> = Promise.resolve();
   private readonly loads: LoadProcess[] = [];
   private loadProblem: string | undefined;
   /** Set if a load process exited unexpectedly. Its last operations are missing. */
   private lostLoad: string | undefined;
-  private isCutShort = false;
+  private isInterrupted = false;
   private stopping = false;
 
   constructor(options: ChaosOptions) {
@@ -159,7 +165,7 @@ export class ChaosRun {
       links,
       clock: this.clock,
       leader: () => this.observer.leader,
-      isWhole: (node, afterNs) => this.observer.isWhole(node, afterNs),
+      isHealthy: (node, afterNs) => this.observer.isHealthy(node, afterNs),
       onRecord: (record) => {
         this.faults.push(record);
         options.onFault(record);
@@ -171,13 +177,13 @@ export class ChaosRun {
   /** A progress line with the counts so far. */
   get progress(): string {
     const done = this.faults.filter((record) => record.done === 'done').length;
-    const faults = `${done} of ${counted(this.options.plan.faults.length, 'fault')}`;
-    return `${counted(this.operations.length, 'operation')}, ${faults}`;
+    const faults = `${done} of ${formatCount(this.options.plan.faults.length, 'fault')}`;
+    return `${formatCount(this.operations.length, 'operation')}, ${faults}`;
   }
 
   /** Ends the run early. `run` resolves soon with the evidence so far. */
   interrupt(): void {
-    this.isCutShort = true;
+    this.isInterrupted = true;
     this.endEarly();
   }
 
@@ -190,7 +196,7 @@ export class ChaosRun {
   }
 
   /** Records that a node reported disk corruption. */
-  damageNoticed(nodeId: string): void {
+  corruptionDetected(nodeId: string): void {
     this.noticed.push({ nodeId, atNs: this.clock.nowNs() });
   }
 
@@ -229,7 +235,7 @@ export class ChaosRun {
       this.injector.heal();
       await this.stopLoads();
       const loadToNs = this.clock.nowNs();
-      const problem = this.loadProblem ?? (this.isCutShort ? undefined : this.lostLoad);
+      const problem = this.loadProblem ?? (this.isInterrupted ? undefined : this.lostLoad);
       if (problem !== undefined) throw new KvorumError('INTERNAL', problem);
       const convergence = await this.converge();
       const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readAll(convergence);
@@ -249,7 +255,7 @@ export class ChaosRun {
   ): ChaosEvidence {
     const { plan, clients, keys } = this.options;
     const seen = this.earlier === undefined ? [this.observer] : [this.earlier, this.observer];
-    const { operations, orders, watched, held, leased, finalShelves, faults, exits, noticed } = this;
+    const { operations, orders, watched, held, leased, finalInventory, faults, exits, noticed } = this;
     return {
       ...part,
       plan,
@@ -261,7 +267,7 @@ export class ChaosRun {
       held,
       leased,
       leasedKeysLeft: this.leasedKeysLeft,
-      finalShelves,
+      finalInventory,
       faults,
       ...(this.loss === undefined ? {} : { loss: this.loss }),
       ...(this.mirrored === undefined ? {} : { mirrored: this.mirrored }),
@@ -286,9 +292,12 @@ export class ChaosRun {
     onPhase(control === undefined ? 'connecting to the cluster' : `starting ${nodes.length} nodes`);
     for (const { id } of control?.nodes ?? []) control?.start(id);
     await this.observer.start();
-    const reason = await this.settle(formTimeoutMs);
+    const reason = await this.settle(bootstrapTimeoutMs);
     if (reason === undefined || this.interrupting.signal.aborted) return;
-    throw new KvorumError('UNAVAILABLE', `the cluster was not ready after ${formTimeoutMs} ms: ${reason}`);
+    throw new KvorumError(
+      'UNAVAILABLE',
+      `the cluster was not ready after ${bootstrapTimeoutMs} ms: ${reason}`,
+    );
   }
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
@@ -304,7 +313,7 @@ export class ChaosRun {
   }
 
   private disagreement(): string | undefined {
-    const { withoutVote = [] } = this.options.control ?? {};
+    const { nonVoters: withoutVote = [] } = this.options.control ?? {};
     if (withoutVote.length > 0) return `${withoutVote.join(', ')} not yet promoted to voter`;
     return this.observer.disagreement();
   }
@@ -332,7 +341,7 @@ export class ChaosRun {
         return new Promise<void>((resolve) => {
           const load = launchLoad((report) => {
             if (report.kind !== 'ready') {
-              this.hear(id, report);
+              this.handleReport(id, report);
               return;
             }
             load.send({ kind: 'start', settings });
@@ -340,7 +349,7 @@ export class ChaosRun {
           });
           this.loads.push(load);
           void load.ended.then(({ isOrdinary, how }) => {
-            if (!this.stopping && !isOrdinary) this.lose(`load process ${id} ended with ${how}`);
+            if (!this.stopping && !isOrdinary) this.noteLoadExit(`load process ${id} ended with ${how}`);
             resolve();
           });
         });
@@ -348,7 +357,7 @@ export class ChaosRun {
     );
   }
 
-  private hear(id: string, report: Exclude<LoadReport, { kind: 'ready' }>): void {
+  private handleReport(id: string, report: Exclude<LoadReport, { kind: 'ready' }>): void {
     switch (report.kind) {
       case 'operations':
         for (const operation of report.operations) this.operations.push(operation);
@@ -385,8 +394,8 @@ export class ChaosRun {
    * Like `fail`, unless the run is interrupted. A service manager that stops this process may stop the load
    * processes at the same moment, and the evidence is then still worth checking.
    */
-  private lose(words: string): void {
-    this.lostLoad ??= words;
+  private noteLoadExit(description: string): void {
+    this.lostLoad ??= description;
     this.endEarly();
   }
 
@@ -421,7 +430,7 @@ export class ChaosRun {
   private async readAll({ kind }: Convergence): Promise<string[]> {
     const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;
     const keys = [...new Set(this.operations.map(({ k }) => k))].sort();
-    onPhase(`reading ${counted(keys.length, 'key')} for the final check`);
+    onPhase(`reading ${formatCount(keys.length, 'key')} for the final check`);
     const unread: string[] = [];
     const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, lazy: true });
     try {
@@ -439,10 +448,10 @@ export class ChaosRun {
           if (kind !== 'converged') return keys.slice(index);
         }
       }
-      this.finalShelves = await this.lookAtShelves(client);
+      this.finalInventory = await this.readInventory(client);
       if (kind === 'converged') {
         const { signal } = this.interrupting;
-        this.leasedKeysLeft = await keysThatStay(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
+        this.leasedKeysLeft = await waitForExpiry(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
       }
     } finally {
       await client.close();
@@ -450,9 +459,9 @@ export class ChaosRun {
     return unread;
   }
 
-  private async lookAtShelves(client: KvorumClient): Promise<FinalShelves | undefined> {
+  private async readInventory(client: KvorumClient): Promise<FinalInventory | undefined> {
     try {
-      return await lookOnceMore(client, `${this.options.keyPrefix}shop/`, this.interrupting.signal);
+      return await readFinalInventory(client, `${this.options.keyPrefix}shop/`, this.interrupting.signal);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       return undefined;

@@ -9,16 +9,16 @@ import type { Finding } from '../sim/checkers/findings.js';
 import { checkLinearizability } from '../sim/checkers/clients/linearizability.js';
 import { checkByRevisions } from '../sim/checkers/clients/revisions.js';
 import type { HistoryOperation } from '../sim/history/file.js';
-import { isEffectiveWrite } from './report/figures.js';
+import { isEffectiveWrite } from './report/stats.js';
 import type { FaultRecord } from './faults/injector.js';
-import { checkOrders, piecesInAll, revisionsOf } from './orders.js';
-import { livesOf, ordersAfter, type Lives } from './lives.js';
+import { checkOrders, totalStock, orderRevisionBounds } from './order-check.js';
+import { splitAtRestore, ordersAfter, type SplitHistory } from './restore-check.js';
 import { finalClient, type ChaosEvidence } from './run.js';
-import { testedOf, type Tested } from './tested.js';
-import { judgeHeld, revisionsOfHeld } from './held.js';
-import { judgeLeased, revisionsOfLeased } from './leased.js';
-import { judgeWatched } from './watched.js';
-import { counted, duration, grouped } from './words.js';
+import { coverageOf, type Coverage } from './coverage.js';
+import { checkLockRecords, lockRevisionBounds } from './lock-check.js';
+import { checkLeaseRecords, leaseRevisionBounds } from './lease-check.js';
+import { checkWatcherRecords } from './watch-check.js';
+import { formatCount, formatDuration, formatNumber } from './format.js';
 
 export type CheckResult = 'holds' | 'violated' | 'undecided' | 'skipped';
 
@@ -43,40 +43,40 @@ export interface Verdict {
   readonly words: string;
   readonly checks: readonly Check[];
   /** The coverage, which shows how meaningful a pass is. */
-  readonly tested: Tested;
+  readonly tested: Coverage;
 }
 
 /** Keys are retired before their histories grow long, so a search that takes longer than this is stuck. */
 const linearizabilityBudgetMs = 120_000;
 
-export function judge(evidence: ChaosEvidence): Verdict {
-  const about = (kind: Check['about'], found: readonly Judged[]): Check[] =>
+export function evaluateRun(evidence: ChaosEvidence): Verdict {
+  const about = (kind: Check['about'], found: readonly CheckOutcome[]): Check[] =>
     found.map((check) => ({ ...check, about: kind }));
   const { loss } = evidence;
-  const lives = loss === undefined ? undefined : livesOf(evidence.operations, loss);
+  const split = loss === undefined ? undefined : splitAtRestore(evidence.operations, loss);
   // These checks use the history before the loss. The final reads belong to the restored cluster.
-  const first = lives === undefined ? evidence : { ...evidence, operations: lives.first };
+  const first = split === undefined ? evidence : { ...evidence, operations: split.first };
   const ofHistory = [
     ...[linearizability, revisions, exactlyOnce].map((check) => check(first)),
-    lives === undefined ? durability(evidence) : restored(evidence, lives),
+    split === undefined ? durability(evidence) : restored(evidence, split),
   ];
   const checks = [
     ...about(
       'safety',
       ofHistory.map((check) => withLimits(evidence, check)),
     ),
-    ...about('safety', [transactions(evidence, lives), watches(evidence), locks(evidence), leases(evidence)]),
-    ...about('safety', [agreement(evidence), ...damage(evidence), ...mirrored(evidence)]),
-    ...about('liveness', [convergence(evidence), ...takenOver(evidence)]),
+    ...about('safety', [transactions(evidence, split), watches(evidence), locks(evidence), leases(evidence)]),
+    ...about('safety', [agreement(evidence), ...corruption(evidence), ...mirrored(evidence)]),
+    ...about('liveness', [convergence(evidence), ...switchover(evidence)]),
     ...about('processes', [processes(evidence)]),
   ];
-  const tested = testedOf(evidence);
+  const tested = coverageOf(evidence);
   return { ...conclude(evidence, checks, tested), checks, tested };
 }
 
-type Judged = Omit<Check, 'about'>;
+type CheckOutcome = Omit<Check, 'about'>;
 
-function hasAnswers({ operations }: ChaosEvidence): boolean {
+function hasSuccesses({ operations }: ChaosEvidence): boolean {
   return operations.some(({ out }) => out.st === 'ok');
 }
 
@@ -84,14 +84,14 @@ function hasAnswers({ operations }: ChaosEvidence): boolean {
  * Downgrades results that the history cannot support. A pass on an empty history is skipped. A violation in
  * an incomplete history is undecided, because a missing operation may have written the unexplained value.
  */
-function withLimits(evidence: ChaosEvidence, check: Judged): Judged {
+function withLimits(evidence: ChaosEvidence, check: CheckOutcome): CheckOutcome {
   const { lostLoad } = evidence;
-  if (check.result === 'holds' && !hasAnswers(evidence)) {
+  if (check.result === 'holds' && !hasSuccesses(evidence)) {
     return { ...check, result: 'skipped', words: 'no operation succeeded' };
   }
   if (check.result === 'violated' && lostLoad !== undefined) {
-    const words = `${lostLoad}, so its last operations are missing; the incomplete history shows: ${check.words}`;
-    return { ...check, result: 'undecided', words, proof: [] };
+    const description = `${lostLoad}, so its last operations are missing; the incomplete history shows: ${check.words}`;
+    return { ...check, result: 'undecided', words: description, proof: [] };
   }
   return check;
 }
@@ -99,11 +99,11 @@ function withLimits(evidence: ChaosEvidence, check: Judged): Judged {
 function conclude(
   evidence: ChaosEvidence,
   checks: readonly Check[],
-  { isEnough }: Tested,
+  { isEnough }: Coverage,
 ): Pick<Verdict, 'result' | 'words'> {
   const { interrupted, operations, faults, lostLoad } = evidence;
   const done = faults.filter((fault) => fault.done === 'done').length;
-  const through = `${counted(operations.length, 'operation')} through ${counted(done, 'fault')}`;
+  const through = `${formatCount(operations.length, 'operation')} through ${formatCount(done, 'fault')}`;
   const violated = checks.filter((check) => check.result === 'violated');
   if (violated.length > 0) {
     const names = violated.map((check) => check.name).join(', ');
@@ -117,7 +117,7 @@ function conclude(
       words: `No violation was found, but these checks are undecided: ${names}.`,
     };
   }
-  if (!hasAnswers(evidence)) {
+  if (!hasSuccesses(evidence)) {
     const nothing = `no operation succeeded (${through})`;
     if (interrupted) return { result: 'interrupted', words: `Cut short: ${nothing}.` };
     return { result: 'undecided', words: `Inconclusive: ${nothing}.` };
@@ -134,7 +134,7 @@ function conclude(
   };
 }
 
-function linearizability({ operations }: ChaosEvidence): Judged {
+function linearizability({ operations }: ChaosEvidence): CheckOutcome {
   const name = linearizableName;
   const found = checkLinearizability(operations, {
     budgetMs: linearizabilityBudgetMs,
@@ -142,9 +142,9 @@ function linearizability({ operations }: ChaosEvidence): Judged {
   });
   switch (found.result) {
     case 'linearizable': {
-      const keys = counted(new Set(operations.map(({ k }) => k)).size, 'key');
-      const words = `the operations on each of ${keys} have a sequential order that respects real time and explains every response`;
-      return { name, result: 'holds', words, proof: [] };
+      const keys = formatCount(new Set(operations.map(({ k }) => k)).size, 'key');
+      const description = `the operations on each of ${keys} have a sequential order that respects real time and explains every response`;
+      return { name, result: 'holds', words: description, proof: [] };
     }
     case 'violation':
       return {
@@ -166,33 +166,37 @@ function linearizability({ operations }: ChaosEvidence): Judged {
 }
 
 /** An independent check of linearizability, using the revisions in the responses. */
-function revisions({ operations }: ChaosEvidence): Judged {
-  const words = 'every response is consistent with its revision, and revisions respect real time';
-  return judged('revisions', checkByRevisions(operations), words);
+function revisions({ operations }: ChaosEvidence): CheckOutcome {
+  const description = 'every response is consistent with its revision, and revisions respect real time';
+  return fromFindings('revisions', checkByRevisions(operations), description);
 }
 
-function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosEvidence): Judged {
+function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosEvidence): CheckOutcome {
   const name = 'exactly once';
   let acknowledged = operations.filter(isEffectiveWrite).length;
   let unknown = operations.filter(({ op, out }) => op !== 'get' && out.st === 'unknown').length;
-  for (const { least, most } of [revisionsOf(orders), revisionsOfHeld(held), revisionsOfLeased(leased)]) {
+  for (const { least, most } of [
+    orderRevisionBounds(orders),
+    lockRevisionBounds(held),
+    leaseRevisionBounds(leased),
+  ]) {
     acknowledged += least;
     unknown += most - least;
   }
-  const words = `${counted(acknowledged, 'acknowledged write')}, each with its own revision`;
-  const check = judged(name, checkExactlyOnce(operations), words);
+  const description = `${formatCount(acknowledged, 'acknowledged write')}, each with its own revision`;
+  const check = fromFindings(name, checkExactlyOnce(operations), description);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
   if (others < 0 || others > unknown) {
-    const sum = `the store counts ${counted(finalRevision, 'write')}; ${grouped(acknowledged)} were acknowledged and ${grouped(unknown)} had an unknown outcome`;
+    const sum = `the store counts ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }
-  const more = `${grouped(others)} more, out of ${grouped(unknown)} with an unknown outcome`;
-  return { ...check, words: `${words}; the store counts ${more}` };
+  const more = `${formatNumber(others)} more, out of ${formatNumber(unknown)} with an unknown outcome`;
+  return { ...check, words: `${description}; the store counts ${more}` };
 }
 
 /** Checks acknowledged writes against the final reads. */
-function durability({ operations, convergence, unreadKeys }: ChaosEvidence): Judged {
+function durability({ operations, convergence, unreadKeys }: ChaosEvidence): CheckOutcome {
   const name = 'durable';
   const unread = new Set(unreadKeys);
   const final = new Map<string, FinalState>();
@@ -202,117 +206,118 @@ function durability({ operations, convergence, unreadKeys }: ChaosEvidence): Jud
   }
   const earlier = operations.filter(({ c, k }) => c !== finalClient && !unread.has(k));
   if (final.size === 0 && (convergence.kind !== 'converged' || unread.size > 0)) {
-    const words = 'there was no final read to compare with';
-    return { name, result: 'skipped', words, proof: [] };
+    const description = 'there was no final read to compare with';
+    return { name, result: 'skipped', words: description, proof: [] };
   }
-  const words = `no acknowledged write is missing in the final read of ${counted(final.size, 'key')}`;
-  return judged(name, checkDurability(earlier, final), words);
+  const words = `no acknowledged write is missing in the final read of ${formatCount(final.size, 'key')}`;
+  return fromFindings(name, checkDurability(earlier, final), words);
 }
 
 /** Checks that the restored cluster has the backup's contents and continues that history. */
-function restored(evidence: ChaosEvidence, lives: Lives): Judged {
+function restored(evidence: ChaosEvidence, split: SplitHistory): CheckOutcome {
   const name = 'restored';
-  const second = { ...evidence, operations: lives.second };
+  const second = { ...evidence, operations: split.second };
   const checks = [linearizability, revisions, exactlyOnce, durability].map((check) => check(second));
   const wrong =
     checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
-  const words = `the cluster was lost and restored from a backup: each of ${counted(lives.kept, 'acknowledged write')} up to its revision exists once, ${grouped(lives.gone)} later ones are gone, and clients continued from that state`;
-  return { name, result: 'holds', words, proof: [] };
+  const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.kept, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.gone)} later ones are gone, and clients continued from that state`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
-function judged(name: string, findings: readonly Finding[], words: string): Judged {
+function fromFindings(name: string, findings: readonly Finding[], description: string): CheckOutcome {
   const [first] = findings;
-  if (first === undefined) return { name, result: 'holds', words, proof: [] };
+  if (first === undefined) return { name, result: 'holds', words: description, proof: [] };
   const more = findings.length === 1 ? '' : ` (and ${findings.length - 1} more)`;
   return { name, result: 'violated', words: `${first.id}: ${first.message}${more}`, proof: first.operations };
 }
 
 /** `problems` must not be empty. */
-function violatedBy(name: string, problems: readonly string[]): Judged {
+function violatedBy(name: string, problems: readonly string[]): CheckOutcome {
   const more = problems.length === 1 ? '' : ` (and ${problems.length - 1} more)`;
   return { name, result: 'violated', words: `${problems[0]}${more}`, proof: [] };
 }
 
-function takenOver({ mirrored: end }: ChaosEvidence): Judged[] {
+function switchover({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
   if (end?.trouble === undefined) return [];
   return [violatedBy('mirrored', [`the switchover to the mirror failed: ${end.trouble}`])];
 }
 
-function mirrored({ mirrored: end }: ChaosEvidence): Judged[] {
+function mirrored({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
   if (end === undefined || end.trouble !== undefined) return [];
   const { keys, different, timesAnew } = end;
   const name = 'mirrored';
   if (different.length > 0) {
     return [violatedBy(name, [`the mirror differs in ${different.slice(0, 5).join(', ')}`])];
   }
-  const anew = timesAnew === 0 ? '' : `; it needed a full copy ${counted(timesAnew, 'time')}`;
-  const words = `the mirror has the same ${counted(keys, 'key')}${anew}`;
-  return [{ name, result: 'holds', words, proof: [] }];
+  const recopyNote = timesAnew === 0 ? '' : `; it needed a full copy ${formatCount(timesAnew, 'time')}`;
+  const description = `the mirror has the same ${formatCount(keys, 'key')}${recopyNote}`;
+  return [{ name, result: 'holds', words: description, proof: [] }];
 }
 
 /** Checks that multi-key transactions are atomic: stock and orders add up at every revision. */
 function transactions(
-  { orders: given, finalShelves, lostLoad, loss }: ChaosEvidence,
-  lives: Lives | undefined,
-): Judged {
+  { orders: given, finalInventory: finalShelves, lostLoad, loss }: ChaosEvidence,
+  split: SplitHistory | undefined,
+): CheckOutcome {
   const name = 'transactions';
   const orders =
-    loss === undefined || lives === undefined ? given : ordersAfter(given, loss, lives.horizonNs);
+    loss === undefined || split === undefined ? given : ordersAfter(given, loss, split.horizonNs);
   const problems = checkOrders(orders, lostLoad === undefined ? finalShelves : undefined);
   if (problems.length > 0) return violatedBy(name, problems);
   const done = given.filter(({ out }) => out === 'done');
   const looks = done.filter(({ op }) => op === 'look').length;
   if (looks === 0) return { name, result: 'skipped', words: 'stock and orders were never read', proof: [] };
   const missing = finalShelves === undefined ? '; the final read failed' : '';
-  const words = `${counted(done.length - looks, 'order, cancellation or move', 'orders, cancellations and moves')}; in ${counted(looks, 'read')}, stock and orders added up to ${piecesInAll}, and nothing was sold twice${missing}`;
-  return { name, result: 'holds', words, proof: [] };
+  const description = `${formatCount(done.length - looks, 'order, cancellation or move', 'orders, cancellations and moves')}; in ${formatCount(looks, 'read')}, stock and orders added up to ${totalStock}, and nothing was sold twice${missing}`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
 /**
  * Checks that each watcher receives every change once and in order, across client restarts and node failures.
  */
-function watches({ watched, operations }: ChaosEvidence): Judged {
+function watches({ watched, operations }: ChaosEvidence): CheckOutcome {
   const name = 'watches';
-  const { problems, watchers, changes, expected, gone, delaysMs } = judgeWatched(
+  const { problems, watchers, changes, expected, gone, delaysMs } = checkWatcherRecords(
     watched,
     operations.filter(isEffectiveWrite),
   );
   if (problems.length > 0) return violatedBy(name, problems);
   if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
-  const delay = (share: number): string => duration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
-  const forgotten = gone === 0 ? '' : `, apart from ${counted(gone, 'resync')} after compaction`;
-  const words = `${counted(watchers, 'watcher')} received ${counted(changes, 'change')}, each once and in order, and missed none of ${counted(expected, 'acknowledged write')}${forgotten}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
-  return { name, result: 'holds', words, proof: [] };
+  const delay = (share: number): string =>
+    formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
+  const resyncNote = gone === 0 ? '' : `, apart from ${formatCount(gone, 'resync')} after compaction`;
+  const description = `${formatCount(watchers, 'watcher')} received ${formatCount(changes, 'change')}, each once and in order, and missed none of ${formatCount(expected, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks mutual exclusion, and that a former holder's guarded writes are rejected. */
-function locks({ held }: ChaosEvidence): Judged {
+function locks({ held }: ChaosEvidence): CheckOutcome {
   const name = 'locks';
-  const { problems, times, terms, writes, refused } = judgeHeld(held);
+  const { problems, acquisitions: times, elections: terms, writes, refused } = checkLockRecords(held);
   if (problems.length > 0) return violatedBy(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
   const late =
-    refused === 0 ? '' : `; ${counted(refused, 'write')} rejected, usually because the lock was lost`;
-  const elected = terms === 0 ? '' : `, ${grouped(terms)} of them by election`;
-  const words = `the lock was acquired ${counted(times, 'time')} without overlap${elected}; ${counted(writes, 'guarded write')}, each by the current holder${late}`;
-  return { name, result: 'holds', words, proof: [] };
+    refused === 0 ? '' : `; ${formatCount(refused, 'write')} rejected, usually because the lock was lost`;
+  const elected = terms === 0 ? '' : `, ${formatNumber(terms)} of them by election`;
+  const description = `the lock was acquired ${formatCount(times, 'time')} without overlap${elected}; ${formatCount(writes, 'guarded write')}, each by the current holder${late}`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
-function leases({ leased, leasedKeysLeft }: ChaosEvidence): Judged {
+function leases({ leased, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
   const name = 'leases';
-  const { problems, revoked, abandoned, looks, deletions } = judgeLeased(leased, leasedKeysLeft ?? []);
+  const { problems, revoked, abandoned, looks, deletions } = checkLeaseRecords(leased, leasedKeysLeft ?? []);
   if (problems.length > 0) return violatedBy(name, problems);
   if (looks === 0)
     return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
-  const words = `${counted(revoked + abandoned, 'lease')} with keys, none ended early in ${counted(looks, 'read')}; ${grouped(revoked)} revoked, ${grouped(deletions)} of them verified to delete their keys atomically; ${grouped(abandoned)} abandoned or lost; ${end}`;
-  return { name, result: 'holds', words, proof: [] };
+  const description = `${formatCount(revoked + abandoned, 'lease')} with keys, none ended early in ${formatCount(looks, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks that every poll showed equal state hashes at equal indexes, and one leader per term. */
-function agreement({ problems, leaderships }: ChaosEvidence): Judged {
+function agreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
   const name = 'replicas agree';
   if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
   if (leaderships.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
@@ -320,11 +325,11 @@ function agreement({ problems, leaderships }: ChaosEvidence): Judged {
     leaderships.length === 1
       ? 'one leader, in one term'
       : `one leader in each of ${leaderships.length} terms`;
-  const words = `no two nodes reported different states at the same index; ${led}`;
-  return { name, result: 'holds', words, proof: [] };
+  const description = `no two nodes reported different states at the same index; ${led}`;
+  return { name, result: 'holds', words: description, proof: [] };
 }
 
-function convergence({ convergence: found, unreadKeys }: ChaosEvidence): Judged {
+function convergence({ convergence: found, unreadKeys }: ChaosEvidence): CheckOutcome {
   const name = 'recovers';
   switch (found.kind) {
     case 'skipped':
@@ -339,10 +344,10 @@ function convergence({ convergence: found, unreadKeys }: ChaosEvidence): Judged 
     case 'converged': {
       const seconds = (found.afterMs / 1_000).toFixed(1);
       if (unreadKeys.length === 0) {
-        const words = `all nodes had the same state hash at the same index ${seconds} s after the load ended`;
-        return { name, result: 'holds', words, proof: [] };
+        const description = `all nodes had the same state hash at the same index ${seconds} s after the load ended`;
+        return { name, result: 'holds', words: description, proof: [] };
       }
-      const words = `${counted(unreadKeys.length, 'key')} could not be read after all faults were healed`;
+      const words = `${formatCount(unreadKeys.length, 'key')} could not be read after all faults were healed`;
       return { name, result: 'violated', words, proof: [] };
     }
     default:
@@ -351,7 +356,7 @@ function convergence({ convergence: found, unreadKeys }: ChaosEvidence): Judged 
 }
 
 /** Checks that nodes exit only when signaled, or because of a full disk or a corrupt table. */
-function processes({ exits, faults }: ChaosEvidence): Judged {
+function processes({ exits, faults }: ChaosEvidence): CheckOutcome {
   const name = 'nodes stay up';
   const rotten = new Set(
     faults.flatMap(({ kind, nodes, done }) => (kind === 'rot' && done === 'done' ? nodes : [])),
@@ -361,18 +366,20 @@ function processes({ exits, faults }: ChaosEvidence): Judged {
     return failure?.isOutOfSpace !== true && !isRotten;
   });
   if (unexpected.length > 0) {
-    const words = unexpected.map(({ nodeId, how, lastLine }) => `${nodeId} ended with ${how}: ${lastLine}`);
-    return { name, result: 'violated', words: words.slice(0, 5).join('; '), proof: [] };
+    const description = unexpected.map(
+      ({ nodeId, how, lastLine }) => `${nodeId} ended with ${how}: ${lastLine}`,
+    );
+    return { name, result: 'violated', words: description.slice(0, 5).join('; '), proof: [] };
   }
   const forced =
     exits.length === 0
       ? ''
-      : `, apart from ${counted(exits.length, 'exit')} caused by a full disk or a corrupt table`;
+      : `, apart from ${formatCount(exits.length, 'exit')} caused by a full disk or a corrupt table`;
   return { name, result: 'holds', words: `no node exited unexpectedly${forced}`, proof: [] };
 }
 
 /** Checks that a node detects every corruption of its synced log, however small. */
-function damage({ faults, noticed, interrupted }: ChaosEvidence): Judged[] {
+function corruption({ faults, noticed, interrupted }: ChaosEvidence): CheckOutcome[] {
   const name = 'damage is noticed';
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');
   if (done.length === 0) return [];
@@ -383,10 +390,10 @@ function damage({ faults, noticed, interrupted }: ChaosEvidence): Judged[] {
     return !noticed.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
   if (missed.length > 0 && !interrupted) {
-    const words = missed.map(({ words: what }) => what).join('; ');
-    return [{ name, result: 'violated', words: `corruption not detected: ${words}`, proof: [] }];
+    const description = missed.map(({ words: what }) => what).join('; ');
+    return [{ name, result: 'violated', words: `corruption not detected: ${description}`, proof: [] }];
   }
-  const words = `${counted(done.length, 'corrupt log')} detected and repaired from the other nodes`;
+  const words = `${formatCount(done.length, 'corrupt log')} detected and repaired from the other nodes`;
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import { commonFiles, defaultFolder } from '../certificates/folder.js';
+import { commonFiles, defaultCertDirectory } from '../certificates/file-names.js';
 import { localCertificates, type LocalCertificates } from './certificates/local.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { commandPath } from './terminal/paths.js';
@@ -261,7 +261,7 @@ export async function takenPort(
 
 /** Whether the cluster in the directory has certificates. */
 export function savedTls(directory: string): boolean {
-  return existsSync(commonFiles(join(directory, defaultFolder)).authorities);
+  return existsSync(commonFiles(join(directory, defaultCertDirectory)).authorities);
 }
 
 /**

@@ -77,7 +77,7 @@ export function listenTo(signal: AbortSignal, call: Cancellable): void {
 }
 
 /** Throws INVALID_ARGUMENT if no listener can be added to the signal. */
-export function tryToListen(signal: AbortSignal | undefined): void {
+export function checkListenable(signal: AbortSignal | undefined): void {
   if (signal === undefined) return;
   const call = { cancel: () => undefined };
   listenTo(signal, call);

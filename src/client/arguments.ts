@@ -10,7 +10,7 @@ import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
-import type { UpdateFunction } from './kvorum.js';
+import type { UpdateFunction } from './api.js';
 import type { RegisterFunction } from './leases/types.js';
 import type { GivenPem, GivenTls } from './links/tls-credentials.js';
 import {
@@ -33,14 +33,14 @@ const endpointPattern = /^(?:(wss?):\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(
 /** A host name or IP address, as it can appear in a certificate or in SNI. */
 const hostPattern = /^[A-Za-z0-9._:-]{1,253}$/;
 const loneSurrogate = /\p{Surrogate}/u;
-const beyondAscii = /[\x80-\uffff]/;
+const nonAscii = /[\x80-\uffff]/;
 
 export function invalid(message: string, cause?: unknown): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message, { cause });
 }
 
 /** Describes a value briefly, for an error message. */
-export function shown(value: unknown): string {
+export function describeArgument(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 80));
   if (typeof value === 'function') return 'a function';
   if (value === null || typeof value !== 'object') return String(value).slice(0, 80);
@@ -62,7 +62,7 @@ function unreadable(name: string, cause: unknown): KvorumError {
 }
 
 /** Runs `read` on a caller's object. An exception from a getter or proxy becomes INVALID_ARGUMENT. */
-export function look<T>(name: string, read: () => T): T {
+export function readSafely<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (cause) {
@@ -81,7 +81,7 @@ export const noOptions = Object.freeze({});
 export function optionsOf<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
   if (options === noOptions) return options;
   if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
-    throw invalid(`${call} takes an object of options, not ${shown(options)}`);
+    throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
   }
   const known = optionNames[call];
   return fieldsOf(options, known, `the options of ${call}`, (name) => {
@@ -97,33 +97,33 @@ export function fieldsOf<Fields extends object>(
   given: Fields,
   known: FieldNames,
   what: string,
-  refuse: (name: string) => KvorumError,
+  unknownFieldError: (name: string) => KvorumError,
 ): Fields {
   // Copy only the fields that are set, usually one or two: adding a field costs as much as validating it.
   const fields: Record<string, unknown> = {};
-  let looksAt = what;
+  let currentField = what;
   let ownFields = 0;
-  let stranger: string | undefined;
+  let unknownField: string | undefined;
   try {
     for (const name in given) {
       if (!Object.hasOwn(given, name)) continue;
       ownFields++;
       if (known.includes(name)) continue;
-      stranger = name;
+      unknownField = name;
       break;
     }
-    if (stranger === undefined) {
+    if (unknownField === undefined) {
       for (const name of known) {
-        looksAt = name;
+        currentField = name;
         const value = (given as Record<string, unknown>)[name];
         if (value !== undefined) fields[name] = value;
       }
     }
   } catch (cause) {
-    throw unreadable(looksAt, cause);
+    throw unreadable(currentField, cause);
   }
-  if (stranger !== undefined) throw refuse(stranger.slice(0, 80));
-  if (ownFields === 0 && !look(what, () => mayHaveFields(given, known))) {
+  if (unknownField !== undefined) throw unknownFieldError(unknownField.slice(0, 80));
+  if (ownFields === 0 && !readSafely(what, () => mayHaveFields(given, known))) {
     throw invalid(`${what} must be a plain object, not a Map, a promise or another class instance`);
   }
   return fields as Fields;
@@ -153,7 +153,7 @@ function bytesOf(value: unknown, name: string): Uint8Array {
       throw unreadable(name, cause);
     }
   }
-  throw invalid(`${name} must be a string or a Uint8Array, not ${shown(value)}`);
+  throw invalid(`${name} must be a string or a Uint8Array, not ${describeArgument(value)}`);
 }
 
 const typedArrayValues = Uint8Array.prototype.values;
@@ -183,7 +183,7 @@ export function keyOf(value: unknown, name = 'key'): ByteString {
 /** Validates a range bound or a prefix, which may be empty. */
 export function boundOf(value: unknown, name: string): ByteString {
   // Fast path: most keys are ASCII text, which is already a byte string.
-  const bytes = typeof value === 'string' && !beyondAscii.test(value) ? value : bytesOf(value, name);
+  const bytes = typeof value === 'string' && !nonAscii.test(value) ? value : bytesOf(value, name);
   const { keyBytesMax } = storeLimits;
   if (bytes.length <= keyBytesMax) return typeof bytes === 'string' ? bytes : toByteString(bytes);
   throw new KvorumError('TOO_LARGE', `${name} has ${bytes.length} bytes, its limit is ${keyBytesMax}`, {
@@ -204,18 +204,20 @@ export function valueOf(value: unknown, name = 'value'): Uint8Array {
 }
 
 /** Whether a put has options that rule out the fast path of one plain write. */
-export function asksForMore({ previous, lease, ttlMs, guard }: PutOptions): boolean {
+export function needsSlowPut({ previous, lease, ttlMs, guard }: PutOptions): boolean {
   return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
 }
 
 export function updateFunctionOf(value: unknown): UpdateFunction {
   if (typeof value === 'function') return value as UpdateFunction;
-  throw invalid(`update takes a function that returns the new value, not ${shown(value)}`);
+  throw invalid(`update takes a function that returns the new value, not ${describeArgument(value)}`);
 }
 
 export function transactionFunctionOf<T>(value: unknown): TransactionFunction<T> {
   if (typeof value === 'function') return value as TransactionFunction<T>;
-  throw invalid(`transact takes a function that reads and writes through its argument, not ${shown(value)}`);
+  throw invalid(
+    `transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`,
+  );
 }
 
 export function registerFunctionOf(value: unknown, call: string): RegisterFunction {
@@ -225,11 +227,11 @@ export function registerFunctionOf(value: unknown, call: string): RegisterFuncti
 /** Validates a callback argument of `call`. */
 export function functionOf(value: unknown, call: string): (...given: never[]) => unknown {
   if (typeof value === 'function') return value as () => unknown;
-  throw invalid(`${call} takes a function, not ${shown(value)}`);
+  throw invalid(`${call} takes a function, not ${describeArgument(value)}`);
 }
 
 /** Validates the result of an update function: the new value, or `undefined` to leave the key unchanged. */
-export function updatedOf(value: unknown): Uint8Array | undefined {
+export function updateResultOf(value: unknown): Uint8Array | undefined {
   if (value === undefined) return undefined;
   if (!(value instanceof Promise)) return valueOf(value);
   // Prevents an unhandled rejection.
@@ -243,17 +245,17 @@ export function updatedOf(value: unknown): Uint8Array | undefined {
 export function flagOf(value: unknown, name: string): boolean {
   if (value === undefined) return false;
   if (typeof value === 'boolean') return value;
-  throw invalid(`${name} must be a boolean, not ${shown(value)}`);
+  throw invalid(`${name} must be a boolean, not ${describeArgument(value)}`);
 }
 
 /** Accepts an AbortSignal of any realm or library. `abort-signals.ts` handles one that misbehaves later. */
 export function signalOf(value: unknown): AbortSignal | undefined {
   if (value === undefined) return undefined;
-  if (typeof value === 'object' && value !== null && look('signal', () => isSignal(value))) {
+  if (typeof value === 'object' && value !== null && readSafely('signal', () => isSignal(value))) {
     return value as AbortSignal;
   }
   throw invalid(
-    `signal must be an AbortSignal, such as the signal of an AbortController, not ${shown(value)}`,
+    `signal must be an AbortSignal, such as the signal of an AbortController, not ${describeArgument(value)}`,
   );
 }
 
@@ -266,7 +268,7 @@ function isSignal(value: object): boolean {
 /** Validates a member id or node name. */
 export function nodeIdOf(value: unknown): string {
   if (typeof value === 'string' && isNodeId(value)) return value;
-  throw invalid(`the id of a node must be ${nodeIdRule}, not ${shown(value)}`);
+  throw invalid(`the id of a node must be ${nodeIdRule}, not ${describeArgument(value)}`);
 }
 
 /** Validates an address and returns it as `host:port`. */
@@ -277,14 +279,14 @@ export function addressOf(value: unknown): string {
 /** Validates a revision of at least `min`. */
 export function revisionOf(value: unknown, name: string, min: number): Revision {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
-  throw invalid(`${name} must be an integer of at least ${min}, not ${shown(value)}`);
+  throw invalid(`${name} must be an integer of at least ${min}, not ${describeArgument(value)}`);
 }
 
 /** Converts a Date or a Unix time in milliseconds to whole milliseconds. */
 export function dateOf(value: unknown): number {
-  const timeMs: unknown = typeof value === 'object' ? look('date', () => timeOf(value)) : value;
+  const timeMs: unknown = typeof value === 'object' ? readSafely('date', () => timeOf(value)) : value;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= 8.64e15) return Math.floor(timeMs);
-  throw invalid(`date must be a Date, or milliseconds since 1970, not ${shown(value)}`);
+  throw invalid(`date must be a Date, or milliseconds since 1970, not ${describeArgument(value)}`);
 }
 
 function timeOf(value: object | null): unknown {
@@ -297,7 +299,7 @@ export function formatLevelOf(level: unknown): number {
   if (typeof level === 'number' && Number.isSafeInteger(level) && level >= 1 && level <= formatLevelMax) {
     return level;
   }
-  throw invalid(`level must be an integer 1 .. ${formatLevelMax}, not ${shown(level)}`);
+  throw invalid(`level must be an integer 1 .. ${formatLevelMax}, not ${describeArgument(level)}`);
 }
 
 /** `ifRevision` 0 and `ifAbsent` both mean that the key must not exist. */
@@ -337,7 +339,7 @@ export function rangeOf(selection: RangeSelection): { start: ByteString; end: By
  */
 export function deletionOf(given: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   if (given === null || typeof given !== 'object' || isArray(given)) {
-    throw invalid(`delete takes a key, { prefix } or { start, end }, not ${shown(given)}`);
+    throw invalid(`delete takes a key, { prefix } or { start, end }, not ${describeArgument(given)}`);
   }
   const selection = fieldsOf(given, selectionNames, 'the range of delete', (name) => {
     const fields = selectionNames.join(', ');
@@ -356,7 +358,7 @@ export function deletionOf(given: RangeSelection): { start: ByteString; end: Byt
 export function attemptsOf(value: unknown): number {
   if (value === undefined) return 16;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
-  throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${shown(value)}`);
+  throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the maximum number of changes that a call returns. */
@@ -366,13 +368,13 @@ export function changesLimitOf(value: unknown, otherwise: number): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= pageRecordsMax) {
     return value;
   }
-  throw invalid(`limit must be an integer 1 .. ${pageRecordsMax}, not ${shown(value)}`);
+  throw invalid(`limit must be an integer 1 .. ${pageRecordsMax}, not ${describeArgument(value)}`);
 }
 
 export function limitOf(value: unknown): number {
   if (value === undefined) return Number.MAX_SAFE_INTEGER;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1) return value;
-  throw invalid(`limit must be an integer of at least 1, not ${shown(value)}`);
+  throw invalid(`limit must be an integer of at least 1, not ${describeArgument(value)}`);
 }
 
 const linearizable: Consistency = { kind: 'linearizable' };
@@ -381,25 +383,25 @@ export function consistencyOf(value: ConsistencyLevel | undefined): Consistency 
   if (value === undefined || value === 'linearizable') return linearizable;
   if (value === 'leaderLease' || value === 'serializable') return { kind: value };
   const maxStalenessMs: unknown =
-    typeof value === 'object' ? look('consistency', () => value?.maxStalenessMs) : undefined;
+    typeof value === 'object' ? readSafely('consistency', () => value?.maxStalenessMs) : undefined;
   if (typeof maxStalenessMs === 'number' && maxStalenessMs >= 0 && maxStalenessMs <= timeoutMsMax) {
     return { kind: 'bounded', maxStalenessMs: Math.floor(maxStalenessMs) };
   }
   throw invalid(
-    `consistency must be 'linearizable', 'leaderLease', 'serializable' or { maxStalenessMs: 0 .. ${timeoutMsMax} }, not ${shown(value)}`,
+    `consistency must be 'linearizable', 'leaderLease', 'serializable' or { maxStalenessMs: 0 .. ${timeoutMsMax} }, not ${describeArgument(value)}`,
   );
 }
 
 export function readFromOf(value: unknown): 'leader' | 'nearest' {
   if (value === 'leader' || value === 'nearest') return value;
-  throw invalid(`readFrom must be 'leader' or 'nearest', not ${shown(value)}`);
+  throw invalid(`readFrom must be 'leader' or 'nearest', not ${describeArgument(value)}`);
 }
 
 /** Validates a timeout of 1 to 2^31-1 ms. Returns `fallback` if it is absent. */
 export function timeoutOf(value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 1 && Math.floor(value) <= timeoutMsMax) return Math.floor(value);
-  throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${shown(value)}`);
+  throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
 }
 
 /** `endpoints` are distinct `host:port` addresses. `isSecure` means that all connections use TLS. */
@@ -412,10 +414,14 @@ interface Endpoints {
  * Validates the endpoints. A client uses TLS for all nodes or for none. `hasTls`: the `tls` option is set.
  */
 export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
-  const given = isArray(value) ? look('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
+  const given = isArray(value) ? readSafely('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
     const what =
-      given?.length === 0 ? 'an empty array' : given === undefined ? shown(value) : 'a longer array';
+      given?.length === 0
+        ? 'an empty array'
+        : given === undefined
+          ? describeArgument(value)
+          : 'a longer array';
     throw invalid(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
   }
   const found = Array.from(given, (endpoint, index) => endpointOf(endpoint, `endpoints[${index}]`));
@@ -437,7 +443,7 @@ export function tlsOf(value: unknown): GivenTls {
   const fields = tlsNames.join(', ');
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
     // Never print the string: it may be a private key.
-    const what = typeof value === 'string' ? 'text' : shown(value);
+    const what = typeof value === 'string' ? 'text' : describeArgument(value);
     throw invalid(`tls must be an object of ${fields}, or a function that returns one, not ${what}`);
   }
   const given = fieldsOf(value as TlsOptions, tlsNames, 'tls', (name) => {
@@ -448,7 +454,7 @@ export function tlsOf(value: unknown): GivenTls {
     throw invalid(`tls.passphrase must be text, not ${typeof passphrase}`);
   }
   if (servername !== undefined && !(typeof servername === 'string' && hostPattern.test(servername))) {
-    throw invalid(`tls.servername must be a host name or an IP address, not ${shown(servername)}`);
+    throw invalid(`tls.servername must be a host name or an IP address, not ${describeArgument(servername)}`);
   }
   return {
     ca: pemOf(given.ca, 'tls.ca'),
@@ -470,7 +476,7 @@ function pemOf(value: unknown, option: string): GivenPem | undefined {
 /** Copies the `limits` option. `resolveLimits` validates its fields. */
 export function limitsOf(value: unknown): Partial<ClientLimits> | undefined {
   if (typeof value !== 'object' || value === null || isArray(value)) return value as undefined;
-  return look('limits', () => {
+  return readSafely('limits', () => {
     const limits = { ...value };
     if (Object.keys(limits).length > 0 || mayHaveFields(value, [])) return limits;
     throw invalid('limits must be a plain object');
@@ -485,7 +491,7 @@ function endpointOf(
   const port = Number(digits);
   if (host !== undefined && port >= 1 && port <= 65_535) return { address: `${host}:${port}`, scheme };
   throw invalid(
-    `${name} must be host:port, wss://host:port or ws://host:port with a port of 1 .. 65535, for example 127.0.0.1:7401, not ${shown(value)}`,
+    `${name} must be host:port, wss://host:port or ws://host:port with a port of 1 .. 65535, for example 127.0.0.1:7401, not ${describeArgument(value)}`,
   );
 }
 
@@ -495,19 +501,21 @@ export function ttlOf(value: unknown, name = 'ttlMs'): number {
   const isInteger = typeof value === 'number' && Number.isSafeInteger(value);
   if (isInteger && value >= leaseTtlMsMin && value <= leaseTtlMsMax) return value;
   const bounds = `${leaseTtlMsMin} .. ${leaseTtlMsMax} (30 days)`;
-  throw invalid(`${name} must be an integer of milliseconds, ${bounds}, not ${shown(value)}`);
+  throw invalid(`${name} must be an integer of milliseconds, ${bounds}, not ${describeArgument(value)}`);
 }
 
 /** Returns the lease id from a lease object or an id. */
 export function leaseIdOf(value: unknown, name = 'lease'): LeaseId | undefined {
   if (value === undefined) return undefined;
   const id =
-    typeof value === 'object' && value !== null ? look(name, () => (value as { id?: unknown }).id) : value;
+    typeof value === 'object' && value !== null
+      ? readSafely(name, () => (value as { id?: unknown }).id)
+      : value;
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 1) return id;
-  throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${shown(value)}`);
+  throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${describeArgument(value)}`);
 }
 
-export function givenLeaseOf(value: unknown): LeaseId {
+export function requiredLeaseIdOf(value: unknown): LeaseId {
   const id = leaseIdOf(value);
   if (id === undefined) throw invalid('lease must be a lease from kv.lease or a lease id');
   return id;
@@ -518,18 +526,18 @@ export function givenLeaseOf(value: unknown): LeaseId {
  * state.
  */
 export function ownLeaseOf(value: unknown): LeaseState {
-  if (typeof value === 'object' && value !== null && look('lease', () => 'isAlive' in value)) {
-    givenLeaseOf(value);
+  if (typeof value === 'object' && value !== null && readSafely('lease', () => 'isAlive' in value)) {
+    requiredLeaseIdOf(value);
     return value as LeaseState;
   }
-  throw invalid(`lease must be a lease from kv.lease, not ${shown(value)}`);
+  throw invalid(`lease must be a lease from kv.lease, not ${describeArgument(value)}`);
 }
 
 /** Validates the `guard` option: the lock that a write is conditional on. */
 export function guardOf(value: unknown): Guard | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null) {
-    const { key, token } = look('guard', () => partsOf(value));
+    const { key, token } = readSafely('guard', () => partsOf(value));
     if (key !== undefined && token !== undefined) {
       return {
         key: keyOf(key, 'key of the guard'),
@@ -537,7 +545,7 @@ export function guardOf(value: unknown): Guard | undefined {
       };
     }
   }
-  throw invalid(`guard must be a lock, or an object with its key and token, not ${shown(value)}`);
+  throw invalid(`guard must be a lock, or an object with its key and token, not ${describeArgument(value)}`);
 }
 
 function partsOf(guard: object): { readonly key: unknown; readonly token: unknown } {
@@ -547,7 +555,7 @@ function partsOf(guard: object): { readonly key: unknown; readonly token: unknow
 
 /** Validates the name of a lock or election. Its keys append a lease id, which must fit too. */
 export function lockNameOf(value: unknown): string {
-  if (typeof value !== 'string') throw invalid(`the name must be text, not ${shown(value)}`);
+  if (typeof value !== 'string') throw invalid(`the name must be text, not ${describeArgument(value)}`);
   const bytes = keyOf(value, 'the name').length;
   const bytesMax = storeLimits.keyBytesMax - lockSuffixBytesMax;
   if (bytes <= bytesMax) return value;
@@ -564,7 +572,7 @@ export function waitOf(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax)
     return value;
-  throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${shown(value)}`);
+  throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
 }
 
 /** Converts the `shared` and `permits` options to a lock mode. `places` is another name for `permits`. */
@@ -572,7 +580,7 @@ export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `plac
   const { shared, permits, places } = options;
   if (permits !== undefined && places !== undefined && !Object.is(permits, places)) {
     throw invalid(
-      `permits (${shown(permits)}) and places (${shown(places)}) are the same option and must be equal; pass only permits`,
+      `permits (${describeArgument(permits)}) and places (${describeArgument(places)}) are the same option and must be equal; pass only permits`,
     );
   }
   const [name, count] = permits === undefined ? ['places', places] : ['permits', permits];
@@ -580,13 +588,13 @@ export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `plac
   if (count === undefined || count === 1) return isShared ? 'shared' : 'exclusive';
   if (isShared) throw invalid(`shared and ${name} exclude each other; give one of them`);
   if (Number.isSafeInteger(count) && count >= 1 && count <= 1_000) return `places ${count}`;
-  throw invalid(`${name} must be an integer 1 .. 1000, not ${shown(count)}`);
+  throw invalid(`${name} must be an integer 1 .. 1000, not ${describeArgument(count)}`);
 }
 
 /** Validates the number of participants of a barrier. */
 export function partiesOf(value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
-  throw invalid(`parties must be an integer 1 .. 1000, not ${shown(value)}`);
+  throw invalid(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the name of a queue. The keys of its items and claims append a suffix, which must fit too. */

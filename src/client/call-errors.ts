@@ -4,14 +4,14 @@
 import { fromByteString, type ByteString } from '../base/bytes.js';
 import { isErrorCode, KvorumError } from '../base/errors.js';
 import type { ClientOperation, Revision } from '../kv/commands.js';
-import type { WriteAnswer } from '../wire/clients/answers.js';
+import type { WriteResponse } from '../wire/clients/responses.js';
 import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests.js';
 import { operationRule } from './engine/requests.js';
 import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
-import { isFinalRefusal } from './engine/final-refusal.js';
+import { isFinalRejection } from './engine/final-rejection.js';
 
-interface Asked {
+interface CallContext {
   readonly operation: string;
   readonly key?: string;
   readonly start?: string;
@@ -27,7 +27,7 @@ const decoder = new TextDecoder();
  * Formats a key for a message. Characters that could confuse a terminal or log are escaped as in JSON, and a
  * long key is truncated with an ellipsis.
  */
-export function shownKey(key: ByteString): string {
+export function formatKey(key: ByteString): string {
   const text = decoder.decode(fromByteString(key.slice(0, 4 * shownKeyCharactersMax)));
   const short = text.length > shownKeyCharactersMax ? `${text.slice(0, shownKeyCharactersMax)}…` : text;
   return short.replace(unprintable, (character) =>
@@ -39,8 +39,8 @@ export function shownKey(key: ByteString): string {
  * The error for a request that failed in the engine or on a node. `call` overrides the name of the operation.
  */
 export function callError(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
-  const asked = whatOf(request);
-  return errorAbout(call === undefined ? asked : { ...asked, operation: call }, error);
+  const context = contextOf(request);
+  return withContext(call === undefined ? context : { ...context, operation: call }, error);
 }
 
 /** The error for an update, whether its read or its write failed. */
@@ -50,7 +50,7 @@ export function updateError(error: KvorumError, key: ByteString): KvorumError {
 
 /** Adds the operation and the key to an error's message and details. */
 export function errorOfKey(operation: string, key: ByteString, error: KvorumError): KvorumError {
-  return errorAbout({ operation, key: shownKey(key) }, error);
+  return withContext({ operation, key: formatKey(key) }, error);
 }
 
 /** The error for a write that was applied but whose previous entry could not be read. */
@@ -61,15 +61,15 @@ export function previousError(
 ): KvorumError {
   const { code, cause, details } = callError(error, { kind: 'write', operation });
   const message = `the write took effect, but the previous entry could not be read: ${error.message}`;
-  const facts = { ...details, revision };
-  return withCodeInStack(new KvorumError(code, message, { outcome: 'applied', details: facts, cause }));
+  const allDetails = { ...details, revision };
+  return withCodeInStack(new KvorumError(code, message, { outcome: 'applied', details: allDetails, cause }));
 }
 
-function errorAbout(what: Asked, error: KvorumError): KvorumError {
+function withContext(what: CallContext, error: KvorumError): KvorumError {
   const { code, outcome, cause } = error;
   const details = { ...what, ...error.details };
   const known = isErrorCode(code);
-  const made = new KvorumError(known ? code : 'INTERNAL', sentenceOf(what, error.message), {
+  const made = new KvorumError(known ? code : 'INTERNAL', prefixMessage(what, error.message), {
     outcome,
     details,
     cause,
@@ -90,7 +90,7 @@ export function connectError(
     const message = 'connect was aborted before a leader responded';
     return withCodeInStack(new KvorumError('ABORTED', message, { details, cause: failure.cause }));
   }
-  if (isFinalRefusal(failure)) {
+  if (isFinalRejection(failure)) {
     return withCodeInStack(
       new KvorumError(failure.code, `connect: ${failure.message}`, { details, cause: failure }),
     );
@@ -103,14 +103,14 @@ export function connectError(
 }
 
 /** The error for a write whose condition did not hold. */
-export function conflictError(operation: ClientOperation, answer: WriteAnswer): ConflictError {
-  const current = answer.current === undefined ? undefined : new Entry(answer.current);
+export function conflictError(operation: ClientOperation, response: WriteResponse): ConflictError {
+  const current = response.current === undefined ? undefined : new Entry(response.current);
   const wanted = operationRule(operation).condition(operation)?.revision;
   const found =
     current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;
   const expected = wanted === 0 ? 'it should not exist' : `revision ${wanted} was expected`;
-  const details = { ...whatOf({ kind: 'write', operation }), revision: answer.revision };
-  const message = sentenceOf(details, `${found}, ${expected}; nothing was changed`);
+  const details = { ...contextOf({ kind: 'write', operation }), revision: response.revision };
+  const message = prefixMessage(details, `${found}, ${expected}; nothing was changed`);
   return withCodeInStack(new ConflictError(message, current, { details }));
 }
 
@@ -118,23 +118,23 @@ export function conflictError(operation: ClientOperation, answer: WriteAnswer): 
  * Returns the response or throws its error. Call it right after the `await`, so that the stack leads to the
  * caller.
  */
-export function answered<Answer extends EngineResult>(
-  answer: Answer | KvorumError,
+export function responseOrThrow<Answer extends EngineResult>(
+  response: Answer | KvorumError,
   request: EngineRequest,
 ): Answer {
-  if (answer instanceof KvorumError) throw callError(answer, request);
-  return answer;
+  if (response instanceof KvorumError) throw callError(response, request);
+  return response;
 }
 
-/** Like `answered`, but also throws if the write's condition did not hold. */
-export function written(given: WriteAnswer | KvorumError, request: EngineWrite): WriteAnswer {
-  const answer = answered(given, request);
-  if (answer.code === 'OK') return answer;
-  throw conflictError(request.operation, answer);
+/** Like `responseOrThrow`, but also throws if the write's condition did not hold. */
+export function writeResultOrThrow(given: WriteResponse | KvorumError, request: EngineWrite): WriteResponse {
+  const response = responseOrThrow(given, request);
+  if (response.code === 'OK') return response;
+  throw conflictError(request.operation, response);
 }
 
 /** Prefixes a message with the operation and key, for logs that record only messages. */
-function sentenceOf({ operation, key }: Asked, message: string): string {
+function prefixMessage({ operation, key }: CallContext, message: string): string {
   return `${operation}${key === undefined ? '' : ` ${key}`}: ${message}`;
 }
 
@@ -146,13 +146,13 @@ const callNames = new Map<string, string>([
 ]);
 
 /** The operation and keys of a request, for `details`. */
-function whatOf(request: EngineRequest): Asked {
-  const asked = request.kind === 'write' ? request.operation : request;
-  const operation = callNames.get(asked.kind) ?? asked.kind;
-  if ('key' in asked) return { operation, key: shownKey(asked.key) };
-  if (!('start' in asked)) return { operation };
-  const { start, end } = asked;
-  return { operation, start: shownKey(start), ...(end === undefined ? {} : { end: shownKey(end) }) };
+function contextOf(request: EngineRequest): CallContext {
+  const context = request.kind === 'write' ? request.operation : request;
+  const operation = callNames.get(context.kind) ?? context.kind;
+  if ('key' in context) return { operation, key: formatKey(context.key) };
+  if (!('start' in context)) return { operation };
+  const { start, end } = context;
+  return { operation, start: formatKey(start), ...(end === undefined ? {} : { end: formatKey(end) }) };
 }
 
 /**

@@ -1,5 +1,5 @@
 // Implements the `Kvorum` interface as promises over the engine. It validates arguments before anything is
-// sent; the engine handles leader changes, retries and deadlines. The methods are documented in `kvorum.ts`.
+// sent; the engine handles leader changes, retries and deadlines. The methods are documented in `api.ts`.
 
 import { defined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
@@ -11,30 +11,30 @@ import type {
   Revision,
   TransactionOperation,
 } from '../kv/commands.js';
-import type { CountAnswer, TransactionAnswer, WriteAnswer } from '../wire/clients/answers.js';
+import type { CountResponse, TransactionResponse, WriteResponse } from '../wire/clients/responses.js';
 import { checkRaisedRevision } from '../wire/commands/operations.js';
 import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
-import { submitAbortable, tryToListen } from './abort-signals.js';
-import { answered, callError, written } from './call-errors.js';
-import { formOf } from './collections/arguments.js';
+import { submitAbortable, checkListenable } from './abort-signals.js';
+import { responseOrThrow, callError, writeResultOrThrow } from './call-errors.js';
+import { valueFormatOf } from './collections/arguments.js';
 import { OpenCollection } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import { deleteInParts } from './delete-in-parts.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
-import type { EngineAnswers, EngineDone, EngineRequest, RequestKind } from './engine/requests.js';
+import type { EngineResponses, EngineDone, EngineRequest, RequestKind } from './engine/requests.js';
 import { transactionTooLarge } from './engine/transaction-limits.js';
 import { Entry } from './entry.js';
 import { restAfter } from './key-order.js';
-import type { EntryRange, Kvorum, UpdateFunction } from './kvorum.js';
-import { historyCalls, writeAndLookBack, type Asking } from './history/calls.js';
+import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
+import { historyCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
 import { diff, keyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { Leases } from './leases/leases.js';
-import { TimedKeys, type TimedWrite } from './leases/timed-keys.js';
+import { TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
 import { scrubMethod, scrubNode, type ScrubReport } from './scrub.js';
 import { Listeners } from './listeners.js';
@@ -72,7 +72,7 @@ import type {
   WatchPosition,
   WriteOptions,
 } from './options.js';
-import { MembersOfCluster } from './members/members.js';
+import { MembersClient } from './members/members.js';
 import { PagedRange } from './range.js';
 import { getAt, getOf, readAt, readOf } from './read-requests.js';
 import { Recipes } from './recipes/recipes.js';
@@ -100,14 +100,14 @@ import { OpenWatch } from './watch/watch.js';
 
 /** The class of the client that `connect` returns. Prefer the `Kvorum` interface in your own signatures. */
 export class KvorumClient implements Kvorum {
-  readonly members: MembersOfCluster;
+  readonly members: MembersClient;
   readonly #engine: ClientEngine;
   readonly #release: (done: () => void) => void;
   readonly #timeoutMs: number;
-  readonly #asking: Asking;
+  readonly #requester: Requester;
   readonly #updates: Updates;
   readonly #leases: Leases;
-  readonly #timedKeys: TimedKeys;
+  readonly #timedKeys: TtlKeys;
   readonly #recipes: Recipes;
   readonly #listeners = new Listeners();
   #closed: Promise<void> | undefined;
@@ -122,7 +122,7 @@ export class KvorumClient implements Kvorum {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#release = release;
-    this.#asking = {
+    this.#requester = {
       timeoutMs,
       nowMs: () => engine.nowMs(),
       call: this.#call.bind(this),
@@ -133,23 +133,23 @@ export class KvorumClient implements Kvorum {
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
       leases: (after, limit, options) =>
-        this.#ask<'leases'>({ kind: 'leases', after, limit, ...readAt(0) }, options),
+        this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readAt(0) }, options),
       leaseKeys: (page, options) =>
-        this.#ask<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readAt(0) }, options),
+        this.#callOrThrow<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readAt(0) }, options),
     });
-    this.members = new MembersOfCluster({
-      list: (options) => this.#ask<'members'>({ kind: 'members' }, options),
-      change: (request, options) => this.#ask<'changeMember'>(request, options),
-      join: (request, options) => this.#ask<'join'>(request, options),
+    this.members = new MembersClient({
+      list: (options) => this.#callOrThrow<'members'>({ kind: 'members' }, options),
+      change: (request, options) => this.#callOrThrow<'changeMember'>(request, options),
+      join: (request, options) => this.#callOrThrow<'join'>(request, options),
       nowMs: () => engine.nowMs(),
       timeoutMs,
     });
-    this.#timedKeys = new TimedKeys(engine, {
-      grant: (ttlMs, timeLeftMs) => this.#leases.grantUnkept(ttlMs, { timeoutMs: timeLeftMs }),
+    this.#timedKeys = new TtlKeys(engine, {
+      grant: (ttlMs, timeLeftMs) => this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }),
       renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
       countKeys: async (id, options) => {
         const request = { kind: 'leases', after: id - 1, limit: 1, ...readAt(0) } as const;
-        const [first] = (await this.#ask<'leases'>(request, options)).leases;
+        const [first] = (await this.#callOrThrow<'leases'>(request, options)).leases;
         return first?.leaseId === id ? first.keyCount : undefined;
       },
     });
@@ -161,24 +161,24 @@ export class KvorumClient implements Kvorum {
     const condition = check.conditionOf(given);
     const plain = { kind: 'put', key: check.keyOf(key), value: check.valueOf(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
-    if (check.asksForMore(given)) return this.#putWith(operation, given);
+    if (check.needsSlowPut(given)) return this.#putWith(operation, given);
     // `#write`, inlined to save a promise.
     const request = { kind: 'write', operation } as const;
-    const { revision } = written(await this.#call<'write'>(request, given), request);
+    const { revision } = writeResultOrThrow(await this.#call<'write'>(request, given), request);
     return { revision };
   }
 
   async get(key: BytesLike, options: ReadOptions = check.noOptions): Promise<Entry | undefined> {
     const given = check.optionsOf(options, 'get');
     const request = getOf(check.keyOf(key), given);
-    const { record } = answered(await this.#call<'get'>(request, given), request);
+    const { record } = responseOrThrow(await this.#call<'get'>(request, given), request);
     return record === undefined ? undefined : new Entry(record);
   }
 
   async getWithRevision(key: BytesLike, options: ReadOptions = check.noOptions): Promise<GetResult> {
     const given = check.optionsOf(options, 'getWithRevision');
     const request = getOf(check.keyOf(key), given);
-    const { record, revision } = await this.#ask<'get'>(request, given);
+    const { record, revision } = await this.#callOrThrow<'get'>(request, given);
     return { entry: record === undefined ? undefined : new Entry(record), revision };
   }
 
@@ -189,9 +189,9 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'getMany');
     const operation = getsOf(keys);
     const request = { kind: 'readTransaction', operation, ...readOf(given) } as const;
-    const answer = await this.#call<'readTransaction'>(request, given);
-    if (answer instanceof KvorumError) throw callError(answer, request, 'getMany');
-    return outcomeOf(operation, answer).results.map(({ entry }) => entry);
+    const response = await this.#call<'readTransaction'>(request, given);
+    if (response instanceof KvorumError) throw callError(response, request, 'getMany');
+    return outcomeOf(operation, response).results.map(({ entry }) => entry);
   }
 
   async update(
@@ -200,15 +200,15 @@ export class KvorumClient implements Kvorum {
     options: WriteOptions = check.noOptions,
   ): Promise<Entry | undefined> {
     const given = check.optionsOf(options, 'update');
-    const place = check.keyOf(key);
+    const keyBytes = check.keyOf(key);
     const signal = check.signalOf(given.signal);
     const guard = check.guardOf(given.guard);
     return this.#updates.run({
-      key: place,
+      key: keyBytes,
       fn: check.updateFunctionOf(fn),
       timeoutMs: check.timeoutOf(given.timeoutMs, this.#timeoutMs),
       signal,
-      get: (timeoutMs) => this.#call<'get'>(getOf(place, check.noOptions), { timeoutMs, signal }),
+      get: (timeoutMs) => this.#call<'get'>(getOf(keyBytes, check.noOptions), { timeoutMs, signal }),
       put: (operation, timeoutMs) =>
         guard === undefined
           ? this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal })
@@ -229,7 +229,7 @@ export class KvorumClient implements Kvorum {
       const condition = check.conditionOf({ ifRevision });
       const operation = condition === undefined ? plain : { ...plain, condition };
       if (wantsPrevious) {
-        const { count, revision, previous } = await writeAndLookBack(this.#asking, operation, given);
+        const { count, revision, previous } = await writeAndReadPrevious(this.#requester, operation, given);
         return { deleted: count, revision, previous };
       }
       const { count, revision } = await this.#write(operation, given);
@@ -249,7 +249,7 @@ export class KvorumClient implements Kvorum {
     return deleteInParts(range, timeoutMs, {
       nowMs: () => this.#engine.nowMs(),
       write: (operation, timeLeftMs) => this.#write(operation, { ...given, timeoutMs: timeLeftMs }),
-      readPage: (page, timeLeftMs) => this.#ask<'range'>(page, { ...given, timeoutMs: timeLeftMs }),
+      readPage: (page, timeLeftMs) => this.#callOrThrow<'range'>(page, { ...given, timeoutMs: timeLeftMs }),
     });
   }
 
@@ -267,21 +267,24 @@ export class KvorumClient implements Kvorum {
   async txn(transaction: Transaction, options: WriteOptions = check.noOptions): Promise<TransactionResult> {
     const given = check.optionsOf(options, 'txn');
     const operation = transactionOf(transaction);
-    const answer =
+    const response =
       writes(operation) || given.guard !== undefined
         ? await this.#commit(operation, given)
-        : await this.#ask<'readTransaction'>({ kind: 'readTransaction', operation, ...readAt(0) }, given);
-    const { succeeded, results } = outcomeOf(operation, answer);
-    return { succeeded, results, revision: answer.revision };
+        : await this.#callOrThrow<'readTransaction'>(
+            { kind: 'readTransaction', operation, ...readAt(0) },
+            given,
+          );
+    const { succeeded, results } = outcomeOf(operation, response);
+    return { succeeded, results, revision: response.revision };
   }
 
   async batch(steps: readonly WriteStep[], options: WriteOptions = check.noOptions): Promise<BatchResult> {
     const given = check.optionsOf(options, 'batch');
     const operation = batchOf(steps);
-    const answer = await this.#commit(operation, given);
-    const { results } = outcomeOf(operation, answer);
+    const response = await this.#commit(operation, given);
+    const { results } = outcomeOf(operation, response);
     const deleted = results.reduce((sum, { deleted: keys = 0 }) => sum + keys, 0);
-    return { revision: answer.revision, deleted };
+    return { revision: response.revision, deleted };
   }
 
   async increment(
@@ -292,10 +295,10 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'increment');
     const previous = check.flagOf(given.previous, 'previous');
     const operation = transactionOf({ success: [{ increment: key, by, previous }] }, 'the increment');
-    const answer = await this.#commit(operation, given);
-    const [result] = outcomeOf(operation, answer).results;
+    const response = await this.#commit(operation, given);
+    const [result] = outcomeOf(operation, response).results;
     const entry = defined(result?.entry, 'the number that was incremented');
-    const done = { revision: answer.revision, value: Number(entry.text()), entry };
+    const done = { revision: response.revision, value: Number(entry.text()), entry };
     return previous ? { ...done, previous: result?.previous } : done;
   }
 
@@ -304,7 +307,7 @@ export class KvorumClient implements Kvorum {
     const { revision } = given;
     const from = revision === undefined ? 0 : check.revisionOf(revision, 'revision', 1);
     const limit = check.changesLimitOf(given.limit, 100);
-    return keyHistory(historyCalls(this.#asking, given), check.keyOf(key), from, limit);
+    return keyHistory(historyCalls(this.#requester, given), check.keyOf(key), from, limit);
   }
 
   async diff(
@@ -315,18 +318,18 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'diff');
     const first = check.revisionOf(from, 'from', 0);
     const last = to === undefined ? 0 : check.revisionOf(to, 'to', Math.max(1, first));
-    return diff(historyCalls(this.#asking, given), check.rangeOf(given), first, last);
+    return diff(historyCalls(this.#requester, given), check.rangeOf(given), first, last);
   }
 
   async undo(revision: Revision, options: WriteOptions = check.noOptions): Promise<UndoResult> {
     const given = check.optionsOf(options, 'undo');
-    return undo(historyCalls(this.#asking, given), check.revisionOf(revision, 'revision', 1));
+    return undo(historyCalls(this.#requester, given), check.revisionOf(revision, 'revision', 1));
   }
 
   async revisionAt(date: Date | number, options: CallOptions = check.noOptions): Promise<Revision> {
     const given = check.optionsOf(options, 'revisionAt');
     const request = { kind: 'revisionAt', wallTimeMs: check.dateOf(date), ...readAt(0) } as const;
-    return (await this.#ask<'revisionAt'>(request, given)).revision;
+    return (await this.#callOrThrow<'revisionAt'>(request, given)).revision;
   }
 
   watch(options: WatchOptions = check.noOptions): Watch {
@@ -356,9 +359,9 @@ export class KvorumClient implements Kvorum {
   ): Promise<ChangesPage> {
     const given = check.optionsOf(options, 'changesSince');
     const request = { kind: 'changes', ...changesAfter(position, given), ...readAt(0) } as const;
-    const answer = await this.#call<'changes'>(request, given);
-    if (answer instanceof KvorumError) throw callError(answer, request, 'changesSince');
-    return changesPageOf(answer);
+    const response = await this.#call<'changes'>(request, given);
+    if (response instanceof KvorumError) throw callError(response, request, 'changesSince');
+    return changesPageOf(response);
   }
 
   collection<Schema extends StandardSchema>(
@@ -366,11 +369,11 @@ export class KvorumClient implements Kvorum {
     schema: Schema,
     options: CollectionOptions<SchemaValue<Schema>, SchemaInput<Schema>> = check.noOptions,
   ): Collection<SchemaValue<Schema>, SchemaInput<Schema>> {
-    const form = formOf<SchemaValue<Schema>, SchemaInput<Schema>>(
+    const format = valueFormatOf<SchemaValue<Schema>, SchemaInput<Schema>>(
       schema,
       check.optionsOf(options, 'collection'),
     );
-    return new OpenCollection(this, prefix, form);
+    return new OpenCollection(this, prefix, format);
   }
 
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
@@ -413,7 +416,7 @@ export class KvorumClient implements Kvorum {
 
   async grantLease(options: LeaseOptions): Promise<number> {
     const { ttlMs, timeoutMs, signal, guard } = check.optionsOf(options, 'grantLease');
-    return this.#leases.grantUnkept(check.ttlOf(ttlMs), {
+    return this.#leases.grantWithoutRenewal(check.ttlOf(ttlMs), {
       timeoutMs: check.timeoutOf(timeoutMs, this.#timeoutMs),
       signal,
       guard,
@@ -429,7 +432,7 @@ export class KvorumClient implements Kvorum {
   }
 
   async #renewLease(lease: LeaseLike, given: WriteOptions): Promise<void> {
-    const leaseId = check.givenLeaseOf(lease);
+    const leaseId = check.requiredLeaseIdOf(lease);
     const { count } = await this.#write({ kind: 'keepLeases', leaseIds: [leaseId] }, given);
     if (count > 0) return;
     throw new KvorumError(
@@ -444,12 +447,12 @@ export class KvorumClient implements Kvorum {
 
   async leaseKeys(lease: LeaseLike, options: CallOptions = check.noOptions): Promise<readonly string[]> {
     const given = check.optionsOf(options, 'leaseKeys');
-    return this.#leases.keysOf(check.givenLeaseOf(lease), given);
+    return this.#leases.keysOf(check.requiredLeaseIdOf(lease), given);
   }
 
   async revokeLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<number> {
     const given = check.optionsOf(options, 'revokeLease');
-    return (await this.#write({ kind: 'revokeLease', leaseId: check.givenLeaseOf(lease) }, given)).count;
+    return (await this.#write({ kind: 'revokeLease', leaseId: check.requiredLeaseIdOf(lease) }, given)).count;
   }
 
   lock(name: string, options: LockOptions = check.noOptions): Promise<Lock> {
@@ -494,7 +497,7 @@ export class KvorumClient implements Kvorum {
         ? whole
         : (restAfter(whole, check.keyOf(given.after, 'after'), reverse) ?? { start: '', end: '' });
     const query = { kind: 'range', ...rest, ...readOf(given), limit, reverse, keysOnly } as const;
-    return new PagedRange(query, (page) => this.#ask<'range'>(page, given), signal);
+    return new PagedRange(query, (page) => this.#callOrThrow<'range'>(page, given), signal);
   }
 
   async count(options: CountOptions = check.noOptions): Promise<number> {
@@ -510,9 +513,9 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'status');
     const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
     // Check the signal first: otherwise an unusable signal would make every node look unreachable.
-    tryToListen(check.signalOf(given.signal));
+    checkListenable(check.signalOf(given.signal));
     return readStatus(this.#engine, timeoutMs, (request, timeLeftMs) =>
-      this.#ask<'status'>(request, { ...given, timeoutMs: timeLeftMs }),
+      this.#callOrThrow<'status'>(request, { ...given, timeoutMs: timeLeftMs }),
     );
   }
 
@@ -533,13 +536,14 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'raiseFormat');
     check.formatLevelOf(level);
     const endpoint = leaderAddressOf(await this.status(given));
-    return (await this.#ask<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given)).formatLevel;
+    return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given))
+      .formatLevel;
   }
 
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this {
     this.#listeners.add(name, listener);
     // The engine produces no events, and spends nothing on them, until the first listener is added.
-    this.#engine.report ??= (event) => this.#listeners.tell(event);
+    this.#engine.report ??= (event) => this.#listeners.emit(event);
     return this;
   }
 
@@ -568,7 +572,7 @@ export class KvorumClient implements Kvorum {
     const put = async (under: LeaseId | undefined, options: WriteOptions): Promise<PutResult> => {
       const leased = under === undefined ? operation : { ...operation, leaseId: under };
       if (!wantsPrevious) return { revision: (await this.#write(leased, options)).revision };
-      const { revision, previous } = await writeAndLookBack(this.#asking, leased, options);
+      const { revision, previous } = await writeAndReadPrevious(this.#requester, leased, options);
       return { revision, previous };
     };
     if (given.ttlMs === undefined) return put(leaseId, given);
@@ -581,7 +585,7 @@ export class KvorumClient implements Kvorum {
   }
 
   /** Checks the options of a write with TTLs, before a lease is granted for it. */
-  #timed(request: EngineRequest, ttlsMs: readonly number[], options: WriteOptions): TimedWrite {
+  #timed(request: EngineRequest, ttlsMs: readonly number[], options: WriteOptions): TtlWrite {
     check.guardOf(options.guard);
     return {
       ttlsMs,
@@ -599,9 +603,9 @@ export class KvorumClient implements Kvorum {
     check.guardOf(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
-      get: (key, revision, timeLeftMs) => this.#ask<'get'>(getAt(key, revision), within(timeLeftMs)),
+      get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAt(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
-        this.#ask<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
+        this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
       commit: (operation, timeLeftMs) =>
         this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
     };
@@ -609,19 +613,19 @@ export class KvorumClient implements Kvorum {
     return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });
   }
 
-  #count(given: CountOptions): Promise<CountAnswer> {
-    return this.#ask<'count'>({ kind: 'count', ...check.rangeOf(given), ...readOf(given) }, given);
+  #count(given: CountOptions): Promise<CountResponse> {
+    return this.#callOrThrow<'count'>({ kind: 'count', ...check.rangeOf(given), ...readOf(given) }, given);
   }
 
-  async #write(operation: ClientOperation, options: WriteOptions): Promise<WriteAnswer> {
+  async #write(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse> {
     const plain = { kind: 'write', operation } as const;
     const guard = check.guardOf(options.guard);
-    if (guard === undefined) return written(await this.#call<'write'>(plain, options), plain);
+    if (guard === undefined) return writeResultOrThrow(await this.#call<'write'>(plain, options), plain);
     const request = { ...plain, guard };
-    return written(await this.#callGuarded<'write'>(request, guard, options), request);
+    return writeResultOrThrow(await this.#callGuarded<'write'>(request, guard, options), request);
   }
 
-  #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer> {
+  #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse> {
     const ttlsMs = ttlsOf(operation);
     if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
     const timed = this.#timed({ kind: 'transaction', operation }, ttlsMs, options);
@@ -636,12 +640,15 @@ export class KvorumClient implements Kvorum {
     );
   }
 
-  async #sendTransaction(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer> {
+  async #sendTransaction(
+    operation: TransactionOperation,
+    options: WriteOptions,
+  ): Promise<TransactionResponse> {
     const plain = { kind: 'transaction', operation } as const;
     const guard = check.guardOf(options.guard);
-    if (guard === undefined) return this.#ask<'transaction'>(plain, options);
+    if (guard === undefined) return this.#callOrThrow<'transaction'>(plain, options);
     const request = { ...plain, guard };
-    return answered(await this.#callGuarded<'transaction'>(request, guard, options), request);
+    return responseOrThrow(await this.#callGuarded<'transaction'>(request, guard, options), request);
   }
 
   /** Like `#call`, but a GUARD_FAILED error also names the current holder of the lock. */
@@ -649,18 +656,18 @@ export class KvorumClient implements Kvorum {
     request: EngineRequest & { readonly kind: Kind },
     guard: Guard,
     options: CallOptions,
-  ): Promise<EngineAnswers[Kind] | KvorumError> {
-    const answer = await this.#call<Kind>(request, options);
-    return answer instanceof KvorumError && answer.code === 'GUARD_FAILED'
-      ? this.#recipes.guardFailed(guard, answer)
-      : answer;
+  ): Promise<EngineResponses[Kind] | KvorumError> {
+    const response = await this.#call<Kind>(request, options);
+    return response instanceof KvorumError && response.code === 'GUARD_FAILED'
+      ? this.#recipes.guardFailed(guard, response)
+      : response;
   }
 
-  async #ask<Kind extends RequestKind>(
+  async #callOrThrow<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,
-  ): Promise<EngineAnswers[Kind]> {
-    return answered(await this.#call<Kind>(request, options), request);
+  ): Promise<EngineResponses[Kind]> {
+    return responseOrThrow(await this.#call<Kind>(request, options), request);
   }
 
   /**
@@ -669,7 +676,7 @@ export class KvorumClient implements Kvorum {
   #call<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,
-  ): Promise<EngineAnswers[Kind] | KvorumError> {
+  ): Promise<EngineResponses[Kind] | KvorumError> {
     const timeoutMs = check.timeoutOf(options.timeoutMs, this.#timeoutMs);
     const signal = check.signalOf(options.signal);
     return new Promise((resolve) => {

@@ -10,7 +10,7 @@ import {
   reasonOf,
   stopListening,
   submitAbortable,
-  tryToListen,
+  checkListenable,
 } from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
@@ -63,8 +63,8 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const lazy = check.flagOf(given.lazy, 'lazy');
   const allowExitOnIdle = check.flagOf(given.allowExitOnIdle, 'allowExitOnIdle');
   const signal = check.signalOf(given.signal);
-  tryToListen(signal);
-  const begunAtMs = platform.nowMs();
+  checkListenable(signal);
+  const startedAtMs = platform.nowMs();
   const credentials = isSecure ? await credentialsOf(given.tls, timeoutMs, signal) : undefined;
   const { onEnded, distrust } = watchTrust(endpoints);
   const network = new WebSocketClient({
@@ -76,13 +76,13 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   });
   const addresses = { endpoints, endpointsOnly, limits };
   const engine = allowExitOnIdle
-    ? new IdleExitEngine(realEnv(network, unheld), addresses, (done) => network.whenDrained(done))
+    ? new IdleExitEngine(realEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
     : new ClientEngine(realEnv(network, platform.setTimeout), addresses);
   network.attach(engine.handler);
   const client = new KvorumClient(engine, timeoutMs, (done) => network.whenDrained(done));
   engine.start();
   if (lazy) return client;
-  const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - begunAtMs));
+  const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));
   const failure = await Promise.race([reachLeader(engine, leftMs, signal), distrust]);
   if (failure === undefined) return client;
   const seen = { words: engine.describe(), endpoints: engine.reasons() };
@@ -130,18 +130,22 @@ async function credentialsOf(
     }
     return readCredentials(check.tlsOf(given), earlyMs);
   };
-  const credentials = await inTime(read(startupEarlyMs), timeoutMs, signal);
+  const credentials = await withDeadline(read(startupEarlyMs), timeoutMs, signal);
   return new CredentialSource(credentials, typeof tls === 'function' ? read : undefined);
 }
 
-async function inTime<T>(answer: Promise<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+async function withDeadline<T>(
+  pending: Promise<T>,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<T> {
   let stop = (): void => undefined;
   const end = new Promise<never>((_resolve, reject) => {
     const cancel = (cause: unknown): void =>
       reject(new KvorumError('ABORTED', 'connect was aborted while loading the TLS credentials', { cause }));
-    const giveUp = (): void =>
+    const onTimeout = (): void =>
       reject(new KvorumError('UNAVAILABLE', `tls returned no certificates within ${timeoutMs} ms`));
-    const timer = platform.setTimeout(giveUp, timeoutMs);
+    const timer = platform.setTimeout(onTimeout, timeoutMs);
     const call = { cancel };
     if (signal !== undefined) listenTo(signal, call);
     if (isAborted(signal)) cancel(reasonOf(signal));
@@ -151,7 +155,7 @@ async function inTime<T>(answer: Promise<T>, timeoutMs: number, signal: AbortSig
     };
   });
   try {
-    return await Promise.race([answer, end]);
+    return await Promise.race([pending, end]);
   } finally {
     stop();
   }
@@ -171,7 +175,7 @@ function reachLeader(
 }
 
 /** A timer that does not keep the process alive. */
-const unheld = (callback: () => void, delayMs: number): NodeJS.Timeout =>
+const unrefTimeout = (callback: () => void, delayMs: number): NodeJS.Timeout =>
   platform.setTimeout(callback, delayMs).unref();
 
 function realEnv(

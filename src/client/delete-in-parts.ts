@@ -5,7 +5,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { DeleteRangeOperation } from '../kv/commands.js';
-import type { RangeAnswer, WriteAnswer } from '../wire/clients/answers.js';
+import type { RangeResponse, WriteResponse } from '../wire/clients/responses.js';
 import type { DeleteResult } from './options.js';
 import { nextKey } from './key-order.js';
 import type { EngineRange } from './engine/requests.js';
@@ -13,8 +13,8 @@ import type { EngineRange } from './engine/requests.js';
 export interface DeleteSteps {
   /** The clock for `timeoutMs`. */
   nowMs(): number;
-  write(operation: DeleteRangeOperation, timeoutMs: number): Promise<WriteAnswer>;
-  readPage(page: EngineRange, timeoutMs: number): Promise<RangeAnswer>;
+  write(operation: DeleteRangeOperation, timeoutMs: number): Promise<WriteResponse>;
+  readPage(page: EngineRange, timeoutMs: number): Promise<RangeResponse>;
 }
 
 /**
@@ -73,7 +73,7 @@ async function deletePart(
   operation: DeleteRangeOperation,
   timeoutMs: number,
   steps: DeleteSteps,
-): Promise<WriteAnswer | undefined> {
+): Promise<WriteResponse | undefined> {
   try {
     return await steps.write(operation, timeoutMs);
   } catch (error) {

@@ -6,7 +6,7 @@ import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, Revision } from '../kv/commands.js';
 import { printableBytes } from './printable.js';
 
-const beyondAscii = /[\x80-\xff]/;
+const nonAscii = /[\x80-\xff]/;
 
 /** The maximum number of characters of a value that `console.log` prints. */
 const shownCharactersMax = 200;
@@ -31,7 +31,7 @@ export class Entry {
   constructor(record: KeyRecord) {
     const { key, value, createRevision, modRevision, version, leaseId } = record;
     this.#key = key;
-    this.keyText = beyondAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
+    this.keyText = nonAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
     // The record's value is a view into a whole message, or the pending write of a transaction.
     this.value = copyBytes(value);
     this.createRevision = createRevision;
@@ -69,13 +69,13 @@ export class Entry {
 
   /** Formats the entry for `console.log`, truncating a long value. */
   [Symbol.for('nodejs.util.inspect.custom')](_depth: number, options: object, inspect: InspectValue): string {
-    const facts = this.toJSON();
+    const fields = this.toJSON();
     for (const name of ['value', 'valueBase64']) {
-      const text = facts[name];
+      const text = fields[name];
       if (typeof text !== 'string' || text.length <= shownCharactersMax) continue;
-      facts[name] = `${text.slice(0, shownCharactersMax)}… (${this.value.length} bytes)`;
+      fields[name] = `${text.slice(0, shownCharactersMax)}… (${this.value.length} bytes)`;
     }
-    return `Entry ${inspect(facts, options)}`;
+    return `Entry ${inspect(fields, options)}`;
   }
 }
 

@@ -1,5 +1,5 @@
 // Error classes that carry more than a code. They extend `KvorumError`, so `KvorumError.is` works for them.
-// They contain no logic: `engine/verdict.ts` and `engine/failures.ts` decide what an error means.
+// They contain no logic: `engine/retry-policy.ts` and `engine/failures.ts` decide what an error means.
 
 import { KvorumError, type KvorumErrorOptions } from '../base/errors.js';
 import type { Entry } from './entry.js';

@@ -10,7 +10,7 @@ import { platform } from './links/platform.js';
 export class IdleExitEngine extends ClientEngine {
   readonly #hold = platform.setTimeout(() => undefined, timeoutMsMax).unref();
   readonly #whenDrained: (done: () => void) => void;
-  #underWay = 0;
+  #inFlight = 0;
 
   /** `whenDrained` calls back once all sockets have closed. */
   constructor(env: ClientEnv, options: EngineOptions, whenDrained: (done: () => void) => void) {
@@ -44,10 +44,10 @@ export class IdleExitEngine extends ClientEngine {
 
   #begin(): void {
     // Restart the timer, so that it outlasts the longest possible call.
-    if (this.#underWay++ === 0) this.#hold.refresh().ref();
+    if (this.#inFlight++ === 0) this.#hold.refresh().ref();
   }
 
   #end(): void {
-    if (--this.#underWay === 0) this.#hold.unref();
+    if (--this.#inFlight === 0) this.#hold.unref();
   }
 }

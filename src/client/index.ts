@@ -45,7 +45,7 @@ export type {
   Transactions,
   UpdateFunction,
   Watches,
-} from './kvorum.js';
+} from './api.js';
 export { makeEntry } from './make-entry.js';
 export type {
   BackupOptions,

@@ -33,7 +33,7 @@ export class Listeners {
     this.#of(name, listener).delete(listener);
   }
 
-  tell({ name, event }: ClientEvent): void {
+  emit({ name, event }: ClientEvent): void {
     for (const listener of [...this.#byName[name]]) {
       try {
         const result = listener(event as never);

@@ -19,9 +19,9 @@ import type { BytesLike } from './options.js';
 export function makeEntry(
   key: BytesLike,
   value: BytesLike,
-  facts: Partial<Pick<Entry, 'createRevision' | 'modRevision' | 'version' | 'leaseId'>> = {},
+  metadata: Partial<Pick<Entry, 'createRevision' | 'modRevision' | 'version' | 'leaseId'>> = {},
 ): Entry {
-  const { createRevision = 1, modRevision = createRevision, version = 1, leaseId = 0 } = facts;
+  const { createRevision = 1, modRevision = createRevision, version = 1, leaseId = 0 } = metadata;
   const bytes = { key: keyOf(key), value: valueOf(value) };
   return new Entry({ ...bytes, createRevision, modRevision, version, leaseId });
 }

@@ -3,13 +3,13 @@
 // repeated.
 
 import { KvorumError } from '../base/errors.js';
-import type { RangeAnswer } from '../wire/clients/answers.js';
+import type { RangeResponse } from '../wire/clients/responses.js';
 import { isAborted, reasonOf } from './abort-signals.js';
 import { Entry } from './entry.js';
 import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
 import { restAfter } from './key-order.js';
-import type { EntryRange } from './kvorum.js';
+import type { EntryRange } from './api.js';
 import { showFields } from './printable.js';
 
 /** The range to read. `limit` counts entries across all pages. */
@@ -24,13 +24,13 @@ const pageRecordsMax = 999;
 
 export class PagedRange implements EntryRange {
   readonly #query: RangeQuery;
-  readonly #readPage: (page: EngineRange) => Promise<RangeAnswer>;
+  readonly #readPage: (page: EngineRange) => Promise<RangeResponse>;
   readonly #signal: AbortSignal | undefined;
   #revision: Revision | undefined;
 
   constructor(
     query: RangeQuery,
-    readPage: (page: EngineRange) => Promise<RangeAnswer>,
+    readPage: (page: EngineRange) => Promise<RangeResponse>,
     signal: AbortSignal | undefined,
   ) {
     this.#query = query;

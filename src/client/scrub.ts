@@ -23,18 +23,18 @@ export function scrubNode(
 ): Promise<ScrubReport> {
   return new Promise((resolve, reject) => {
     const end = (result: ScrubReport | Error): void => {
-      silence.clear();
+      idleTimeout.clear();
       stream.close();
       if (result instanceof Error) reject(result);
       else resolve(result);
     };
-    const silence = engine.alarm(() => {
+    const idleTimeout = engine.alarm(() => {
       end(new KvorumError('TIMEOUT', `node ${nodeId} reported no progress for ${timeoutMs} ms`));
     });
     const data = (payload: Uint8Array): void => {
       const report = decodeScrubReport(payload);
       if (report.state === 'intact' || report.state === 'corrupt') return end(report);
-      silence.set(engine.nowMs() + timeoutMs);
+      idleTimeout.set(engine.nowMs() + timeoutMs);
       stream.consumed(payload.length);
       onProgress(report);
     };
@@ -42,7 +42,7 @@ export function scrubNode(
       { topic: scrubTopic, argument: new Uint8Array(), creditBytes: windowBytes, nodeId },
       { data, end: (error) => end(errorOf(nodeId, error)) },
     );
-    silence.set(engine.nowMs() + timeoutMs);
+    idleTimeout.set(engine.nowMs() + timeoutMs);
   });
 }
 

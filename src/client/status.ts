@@ -4,11 +4,11 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
-import type { StatusAnswer } from '../wire/clients/answers.js';
+import type { StatusResponse } from '../wire/clients/responses.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
 import type { EngineStatus } from './engine/requests.js';
-import { isFinalRefusal } from './engine/final-refusal.js';
+import { isFinalRejection } from './engine/final-rejection.js';
 
 /** The time limit per node, even if the call's timeout is longer. */
 const nodeTimeoutMs = 2_000;
@@ -16,22 +16,31 @@ const nodeTimeoutMs = 2_000;
 export async function readStatus(
   engine: ClientEngine,
   timeoutMs: number,
-  ask: (request: EngineStatus, timeoutMs: number) => Promise<StatusAnswer>,
+  send: (request: EngineStatus, timeoutMs: number) => Promise<StatusResponse>,
 ): Promise<ClusterStatus> {
   let denial: KvorumError | undefined;
   const views: HealthView[] = [];
   const nodes = await Promise.all(
     engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
       try {
-        const answer = await ask({ kind: 'status', endpoint: address }, Math.min(timeoutMs, nodeTimeoutMs));
-        const { status, health } = answer;
+        const response = await send(
+          { kind: 'status', endpoint: address },
+          Math.min(timeoutMs, nodeTimeoutMs),
+        );
+        const { status, health } = response;
         if (health !== undefined) views.push({ status, health });
-        return { id: status.nodeId, address, reachable: true, ...factsOf(status), ...capacityOf(health) };
+        return {
+          id: status.nodeId,
+          address,
+          reachable: true,
+          ...reportFieldsOf(status),
+          ...capacityOf(health),
+        };
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         // An aborted call or a closed client says nothing about the node.
         if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error;
-        if (isFinalRefusal(error)) denial = error;
+        if (isFinalRejection(error)) denial = error;
         return { id: nodeId ?? address, address, reachable: false, reason: error.message };
       }
     }),
@@ -101,7 +110,7 @@ function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
 }
 
 /** The fields of a node's status that appear in its report. */
-function factsOf(status: NodeStatus): Partial<NodeReport> {
+function reportFieldsOf(status: NodeStatus): Partial<NodeReport> {
   return {
     role: status.role,
     state: status.state,

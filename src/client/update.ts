@@ -11,14 +11,14 @@
 import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, PutOperation } from '../kv/commands.js';
-import type { GetAnswer, WriteAnswer } from '../wire/clients/answers.js';
+import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
 import { isAborted, reasonOf, stopListening, listenTo } from './abort-signals.js';
 import * as check from './arguments.js';
 import { updateError } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
-import { idleLinesMax, updatesWaitingMax } from './engine/limits.js';
+import { idleUpdateQueuesMax, updatesWaitingMax } from './engine/limits.js';
 import { Entry } from './entry.js';
-import type { UpdateFunction } from './kvorum.js';
+import type { UpdateFunction } from './api.js';
 
 export interface Update {
   readonly key: ByteString;
@@ -26,21 +26,21 @@ export interface Update {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
   /** Reads the latest entry. */
-  get(timeoutMs: number): Promise<GetAnswer | KvorumError>;
-  put(operation: PutOperation, timeoutMs: number): Promise<WriteAnswer | KvorumError>;
+  get(timeoutMs: number): Promise<GetResponse | KvorumError>;
+  put(operation: PutOperation, timeoutMs: number): Promise<WriteResponse | KvorumError>;
 }
 
 /** Removes a waiting update from its queue, either to run it or to fail it with `error`. */
-type EndOfWait = (error?: KvorumError) => void;
+type Waiter = (error?: KvorumError) => void;
 
 /** This client's queue of updates for one key. */
-interface Line {
+interface UpdateQueue {
   /** In arrival order. */
-  readonly waiting: Set<EndOfWait>;
+  readonly waiting: Set<Waiter>;
   /** The number of writes in the current burst. */
-  turnWrites: number;
+  burstWrites: number;
   /** The total duration of those writes. */
-  turnMs: number;
+  burstMs: number;
   /** The preceding update's write, within a burst. */
   written: Written | undefined;
 }
@@ -53,16 +53,16 @@ interface Written {
   readonly conflicts: number;
 }
 
-interface Competed {
+interface CasResult {
   /** The key's state after the update. */
   readonly record: KeyRecord | undefined;
   /** `undefined` if the update wrote nothing. */
   readonly won: Written | undefined;
 }
 
-const turnWritesMax = 16;
+const burstWritesMax = 16;
 /** After this many polls the update writes anyway: a key that changes constantly may never become stable. */
-const looksMax = 32;
+const pollsMax = 32;
 /** The cap on the estimated duration of a write. */
 const writeMsMax = 1_000;
 
@@ -70,9 +70,9 @@ const writeMsMax = 1_000;
 export class Updates {
   readonly #engine: ClientEngine;
   /** The queues of keys that have an update running, or that are yielding to other clients after a burst. */
-  readonly #taken = new Map<ByteString, Line>();
-  /** The other queues, least recently used first. At most `idleLinesMax`. */
-  readonly #idle = new Map<ByteString, Line>();
+  readonly #active = new Map<ByteString, UpdateQueue>();
+  /** The other queues, least recently used first. At most `idleUpdateQueuesMax`. */
+  readonly #idle = new Map<ByteString, UpdateQueue>();
   #waiting = 0;
 
   constructor(engine: ClientEngine) {
@@ -82,36 +82,36 @@ export class Updates {
   async run(update: Update): Promise<Entry | undefined> {
     const { key } = update;
     const calledMs = this.#engine.nowMs();
-    const taken = this.#taken.get(key);
-    const error = taken === undefined ? undefined : await this.#wait(taken, update);
+    const active = this.#active.get(key);
+    const error = active === undefined ? undefined : await this.#wait(active, update);
     if (error !== undefined) throw updateError(error, key);
-    const line = taken ?? this.#take(key);
-    const before = line.written;
-    line.written = undefined;
-    let makesWayMs = 0;
+    const queue = active ?? this.#take(key);
+    const before = queue.written;
+    queue.written = undefined;
+    let yieldMs = 0;
     try {
-      const { record, won } = await this.#compete(update, calledMs, before);
+      const { record, won } = await this.#casLoop(update, calledMs, before);
       if (won !== undefined) {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
-        if (won.conflicts > 0) beginTurn(line);
-        line.turnWrites++;
-        line.turnMs += this.#sinceMs(won.sentMs);
-        if (line.turnWrites < turnWritesMax) {
-          line.written = won;
+        if (won.conflicts > 0) beginBurst(queue);
+        queue.burstWrites++;
+        queue.burstMs += this.#sinceMs(won.sentMs);
+        if (queue.burstWrites < burstWritesMax) {
+          queue.written = won;
         } else {
-          makesWayMs = line.turnMs / line.turnWrites;
-          beginTurn(line);
+          yieldMs = queue.burstMs / queue.burstWrites;
+          beginBurst(queue);
         }
       }
       return entryOf(record);
     } finally {
-      if (makesWayMs === 0) this.#leave(key, line);
-      else this.#engine.pause(4 * makesWayMs, 6 * makesWayMs, () => this.#leave(key, line));
+      if (yieldMs === 0) this.#leave(key, queue);
+      else this.#engine.pause(4 * yieldMs, 6 * yieldMs, () => this.#leave(key, queue));
     }
   }
 
   /** Runs compare-and-swap attempts until one succeeds. `before` is the preceding update's write. */
-  async #compete(update: Update, calledMs: number, before: Written | undefined): Promise<Competed> {
+  async #casLoop(update: Update, calledMs: number, before: Written | undefined): Promise<CasResult> {
     const { key, fn, timeoutMs } = update;
     const deadlineMs = calledMs + timeoutMs;
     // A write that this client sent after the call started is as fresh as a read.
@@ -123,29 +123,30 @@ export class Updates {
         const message = `other clients changed the key ${conflicts} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
         throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts } }), key);
       }
-      const value = check.updatedOf(fn(entryOf(record)));
+      const value = check.updateResultOf(fn(entryOf(record)));
       if (value === undefined) return { record, won: undefined };
       const condition = { kind: 'modRevision', revision: record?.modRevision ?? 0 } as const;
       const put = { kind: 'put', key, value, condition } as const;
       // An update keeps the key attached to its lease.
       const leaseId = record?.leaseId ?? 0;
       const operation = leaseId === 0 ? put : { ...put, leaseId };
-      const answer = await update.put(operation, this.#leftMs(deadlineMs));
-      if (answer instanceof KvorumError) throw updateError(answer, key);
-      if (answer.code === 'OK') {
-        record = recordOf(key, value, answer.revision, record);
+      const response = await update.put(operation, this.#leftMs(deadlineMs));
+      if (response instanceof KvorumError) throw updateError(response, key);
+      if (response.code === 'OK') {
+        record = recordOf(key, value, response.revision, record);
         return { record, won: { record, sentMs, conflicts } };
       }
-      record = answer.current;
-      if (conflicts > 0) record = await this.#quiet(update, deadlineMs, record, this.#sinceMs(sentMs));
+      record = response.current;
+      if (conflicts > 0)
+        record = await this.#pollUntilStable(update, deadlineMs, record, this.#sinceMs(sentMs));
     }
   }
 
   /**
-   * Polls until the key has been unchanged for longer than a write takes, at most `looksMax` times, and
+   * Polls until the key has been unchanged for longer than a write takes, at most `pollsMax` times, and
    * returns it.
    */
-  async #quiet(
+  async #pollUntilStable(
     update: Update,
     deadlineMs: number,
     seen: KeyRecord | undefined,
@@ -153,15 +154,15 @@ export class Updates {
   ): Promise<KeyRecord | undefined> {
     let record = seen;
     let paceMs = writeMs;
-    for (let looks = 0; looks < looksMax; looks++) {
-      const lookedMs = this.#engine.nowMs();
-      await this.#rest(paceMs, 2 * paceMs);
+    for (let polls = 0; polls < pollsMax; polls++) {
+      const polledMs = this.#engine.nowMs();
+      await this.#sleep(paceMs, 2 * paceMs);
       if (this.#engine.nowMs() >= deadlineMs) break;
       const found = await this.#read(update, deadlineMs);
       if (found?.modRevision === record?.modRevision) break;
       // The winning client's writes may be faster than this client's failed write was.
       const writes = (found?.version ?? 0) - (record?.version ?? 0);
-      if (writes > 0) paceMs = Math.min(paceMs, this.#sinceMs(lookedMs) / writes);
+      if (writes > 0) paceMs = Math.min(paceMs, this.#sinceMs(polledMs) / writes);
       record = found;
     }
     return record;
@@ -173,7 +174,7 @@ export class Updates {
     return found.record;
   }
 
-  #rest(msMin: number, msMax: number): Promise<void> {
+  #sleep(msMin: number, msMax: number): Promise<void> {
     return new Promise((resolve) => {
       this.#engine.beginWait();
       this.#engine.pause(msMin, msMax, () => {
@@ -191,35 +192,40 @@ export class Updates {
     return Math.min(this.#engine.nowMs() - beforeMs, writeMsMax);
   }
 
-  #take(key: ByteString): Line {
-    const line = this.#idle.get(key) ?? { waiting: new Set(), turnWrites: 0, turnMs: 0, written: undefined };
+  #take(key: ByteString): UpdateQueue {
+    const queue = this.#idle.get(key) ?? {
+      waiting: new Set(),
+      burstWrites: 0,
+      burstMs: 0,
+      written: undefined,
+    };
     this.#idle.delete(key);
-    this.#taken.set(key, line);
-    return line;
+    this.#active.set(key, queue);
+    return queue;
   }
 
   /** Starts the next waiting update, or marks the queue idle. */
-  #leave(key: ByteString, line: Line): void {
-    const [next] = line.waiting;
+  #leave(key: ByteString, queue: UpdateQueue): void {
+    const [next] = queue.waiting;
     if (next !== undefined) {
       next();
       return;
     }
-    this.#taken.delete(key);
-    line.written = undefined;
-    this.#idle.set(key, line);
-    const [oldest] = this.#idle.size > idleLinesMax ? this.#idle.keys() : [];
+    this.#active.delete(key);
+    queue.written = undefined;
+    this.#idle.set(key, queue);
+    const [oldest] = this.#idle.size > idleUpdateQueuesMax ? this.#idle.keys() : [];
     if (oldest !== undefined) this.#idle.delete(oldest);
   }
 
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
-  #wait({ waiting }: Line, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
+  #wait({ waiting }: UpdateQueue, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
     if (this.#waiting >= updatesWaitingMax) {
       const message = `${updatesWaitingMax} updates of this client are already queued, which is the limit; wait for some to finish`;
       return Promise.resolve(new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax } }));
     }
     return new Promise((resolve) => {
-      const end: EndOfWait = (error) => {
+      const end: Waiter = (error) => {
         waiting.delete(end);
         this.#waiting--;
         this.#engine.endWait();
@@ -245,9 +251,9 @@ export class Updates {
   }
 }
 
-function beginTurn(line: Line): void {
-  line.turnWrites = 0;
-  line.turnMs = 0;
+function beginBurst(queue: UpdateQueue): void {
+  queue.burstWrites = 0;
+  queue.burstMs = 0;
 }
 
 /** Copies the value, so that a caller that modifies it does not affect the next update. */

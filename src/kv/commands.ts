@@ -34,7 +34,7 @@ interface Sequenced {
  * A session header that identifies the session by id. It is always valid, and the only form that can open a
  * session.
  */
-export interface IdStamp extends Sequenced {
+export interface IdSessionHeader extends Sequenced {
   readonly sessionId: SessionId;
   /**
    * The cluster time at which the client chose the id, in milliseconds. The client learns cluster time in the
@@ -78,16 +78,16 @@ export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition
 }
 
 /** A session header that identifies the session by slot. Never used with sequence 1. */
-export interface SlotStamp extends SlotClaim, Sequenced {}
+export interface SlotSessionHeader extends SlotClaim, Sequenced {}
 
 /**
  * The session header of a write. It identifies retries of the same write (Raft dissertation §6.3), even if
  * one copy names the session by id and another by slot.
  */
-export type SessionStamp = IdStamp | SlotStamp;
+export type SessionHeader = IdSessionHeader | SlotSessionHeader;
 
-export function isBySlot(stamp: SessionStamp): stamp is SlotStamp {
-  return 'slot' in stamp;
+export function isBySlot(header: SessionHeader): header is SlotSessionHeader {
+  return 'slot' in header;
 }
 
 export interface PutOperation {
@@ -177,7 +177,7 @@ export interface MutateStep {
   readonly operand: Uint8Array;
 }
 
-/** Creates a unique sequential key: the prefix followed by the position of the write (stamps.ts). */
+/** Creates a unique sequential key: the prefix followed by the position of the write (sequential-keys.ts). */
 export interface PutStampedStep {
   readonly kind: 'putStamped';
   readonly prefix: ByteString;
@@ -275,7 +275,7 @@ export type ClientOperation =
 /** One write of a client. */
 export interface ClientCommand {
   readonly kind: 'client';
-  readonly session: SessionStamp;
+  readonly session: SessionHeader;
   readonly operation: ClientOperation;
   readonly guard?: Guard | undefined;
   /** Set by the leader, never by the client. Absent for an anonymous command. */
@@ -286,7 +286,7 @@ export interface ClientCommand {
  * Creates a client command. Hot paths use this function so that all commands have the same V8 object shape.
  */
 export function clientCommand(
-  session: SessionStamp,
+  session: SessionHeader,
   operation: ClientOperation,
   guard: Guard | undefined,
   principal: PrincipalName | undefined,
@@ -338,7 +338,7 @@ export interface EntryTimes {
 }
 
 /** The result codes of an executed command. */
-export type KeptCode =
+export type CachedCode =
   | 'OK'
   | Extract<
       ErrorCode,
@@ -356,7 +356,7 @@ export type KeptCode =
  * The reasons why a command is rejected without being executed. They depend only on its session and the
  * format level. They are not cached, so a retry may get a different result.
  */
-export type RefusalCode = Extract<
+export type RejectionCode = Extract<
   ErrorCode,
   | 'STALE'
   | 'SESSION_EXPIRED'
@@ -370,7 +370,7 @@ export type RefusalCode = Extract<
  * The result of one command. Sessions store it as is, so it is limited to 64 bytes. `revision` is the store's
  * revision after the command; for a conflict, the revision at which the condition was evaluated.
  */
-export interface ResultOf<C extends KeptCode | RefusalCode> {
+export interface ResultOf<C extends CachedCode | RejectionCode> {
   readonly code: C;
   readonly revision: Revision;
   /**
@@ -388,8 +388,8 @@ export interface ResultOf<C extends KeptCode | RefusalCode> {
 }
 
 /** The result of an executed command. Its session caches it for retries. */
-export type KeptResult = ResultOf<KeptCode>;
-export type CommandResult = KeptResult | ResultOf<RefusalCode>;
+export type CachedResult = ResultOf<CachedCode>;
+export type CommandResult = CachedResult | ResultOf<RejectionCode>;
 
 /** One version of one key. */
 export interface KeyRecord {

@@ -13,13 +13,13 @@ import type {
   Epoch,
   LeaderCommand,
 } from './commands.js';
-import { newestPartOf, type CommandLevels } from './format-level.js';
+import { newestFeatureOf, type CommandLevels } from './format-level.js';
 import { existingOf } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
-import type { Load } from './operations/load.js';
+import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, Scope } from './operations/rule.js';
-import type { Run } from './run.js';
-import { isSound, type Session, type Verdict } from './tables/sessions.js';
+import type { ApplyContext } from './apply-context.js';
+import { isValidHeader, type Session, type Verdict } from './tables/sessions.js';
 
 // These numbers are part of the state hash and must never change.
 const codeNumbers: Readonly<Record<CommandResult['code'], number>> = {
@@ -48,116 +48,123 @@ export class Executor {
    * Executes a command. Returns `undefined` if it must be called again: either `run.needed` must be fetched
    * first and nothing has changed, or the command is partly applied and continues with the next call.
    */
-  execute(run: Run, command: Command): CommandResult | undefined {
-    return command.kind === 'client' ? this.executeClient(run, command) : this.executeLeader(run, command);
+  execute(context: ApplyContext, command: Command): CommandResult | undefined {
+    return command.kind === 'client'
+      ? this.executeClient(context, command)
+      : this.executeLeader(context, command);
   }
 
-  private executeLeader(run: Run, command: LeaderCommand): CommandResult | undefined {
+  private executeLeader(context: ApplyContext, command: LeaderCommand): CommandResult | undefined {
     const { scope } = this;
     const { kind } = command;
-    if (this.isKnownTo(run, kind)) {
-      const result = leaderCommandRules[kind].apply(scope, run, command);
-      if (result !== undefined && run.load !== undefined) endLoad(run, run.load);
+    if (this.isEnabled(context, kind)) {
+      const result = leaderCommandRules[kind].apply(scope, context, command);
+      if (result !== undefined && context.load !== undefined) endPrefetch(context, context.load);
       return result;
     }
-    run.effects.number(codeNumbers.UNSUPPORTED);
+    context.effects.number(codeNumbers.UNSUPPORTED);
     return scope.change.result('UNSUPPORTED', 0);
   }
 
-  private executeClient(run: Run, command: ClientCommand): CommandResult | undefined {
+  private executeClient(context: ApplyContext, command: ClientCommand): CommandResult | undefined {
     const { scope } = this;
     const { sessions } = scope.tables;
-    const { session: stamp, operation } = command;
+    const { session: header, operation } = command;
     const rule = operationRules[operation.kind];
-    run.principal = this.isKnownTo(run, 'principal') ? command.principal : undefined;
-    if (run.writingFor !== undefined) return this.write(run, command, rule, run.writingFor);
+    context.principal = this.isEnabled(context, 'principal') ? command.principal : undefined;
+    if (context.writingFor !== undefined) return this.write(context, command, rule, context.writingFor);
     // A command with a malformed session header is never executed and touches no session.
-    const sound = isSound(stamp);
-    let verdict: Verdict = sound
-      ? sessions.judge(stamp, run.clusterTimeMs, rule.endsSession, run.principal)
+    const isValid = isValidHeader(header);
+    let verdict: Verdict = isValid
+      ? sessions.check(header, context.clusterTimeMs, rule.endsSession, context.principal)
       : 'STALE';
     let isHeld = true;
     if (verdict === 'execute') {
-      if (!this.isKnownTo(run, newestPartOf(command, scope.software.commandLevels))) verdict = 'UNSUPPORTED';
+      if (!this.isEnabled(context, newestFeatureOf(command, scope.software.commandLevels)))
+        verdict = 'UNSUPPORTED';
       else isHeld = this.isGuardHeld(command);
-      if (verdict === 'execute' && isHeld && !this.isLoaded(run, operation, rule)) return undefined;
+      if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }
-    const epoch = stamp.sequence === 1 ? this.epochOf(run) : undefined;
-    const session = sound
-      ? sessions.enter(stamp, run.clusterTimeMs, verdict, run.principal, epoch)
+    const epoch = header.sequence === 1 ? this.epochOf(context) : undefined;
+    const session = isValid
+      ? sessions.enter(header, context.clusterTimeMs, verdict, context.principal, epoch)
       : undefined;
     if (verdict === 'execute') {
-      scope.change.begin(run);
+      scope.change.begin(context);
       const known = defined(session, 'the session of an executed command');
-      if (isHeld) return this.write(run, command, rule, known);
-      const refusal = scope.change.result('GUARD_FAILED', 0);
-      sessions.keep(known, stamp.sequence, refusal);
-      return this.note(run, command, known, refusal);
+      if (isHeld) return this.write(context, command, rule, known);
+      const rejection = scope.change.result('GUARD_FAILED', 0);
+      sessions.cacheResult(known, header.sequence, rejection);
+      return this.hashResult(context, command, known, rejection);
     }
     // "If it receives a command whose serial number has already been executed, it responds immediately
     // without re-executing the request" (§6.3).
     const result = typeof verdict === 'string' ? scope.change.result(verdict, 0) : verdict;
-    return this.note(run, command, session, result);
+    return this.hashResult(context, command, session, result);
   }
 
   private write(
-    run: Run,
+    context: ApplyContext,
     command: ClientCommand,
     rule: OperationRule<ClientOperation>,
     session: Session,
   ): CommandResult | undefined {
     const { scope } = this;
-    const result = rule.apply(scope, run, command.operation, session);
-    run.writingFor = result === undefined ? session : undefined;
+    const result = rule.apply(scope, context, command.operation, session);
+    context.writingFor = result === undefined ? session : undefined;
     if (result === undefined) return undefined;
-    if (run.load !== undefined) endLoad(run, run.load);
-    if (rule.keepsOutcome) scope.tables.sessions.keep(session, command.session.sequence, result);
-    return this.note(run, command, session, result);
+    if (context.load !== undefined) endPrefetch(context, context.load);
+    if (rule.cachesResult) scope.tables.sessions.cacheResult(session, command.session.sequence, result);
+    return this.hashResult(context, command, session, result);
   }
 
   /** Adds the command's result to the state hash. */
-  private note(
-    run: Run,
+  private hashResult(
+    context: ApplyContext,
     { session: { sequence } }: ClientCommand,
     session: Session | undefined,
     result: CommandResult,
   ): CommandResult {
     const { code, revision, count, path } = result;
-    run.effects.number(codeNumbers[code]).number(revision).number(count);
-    if (path !== undefined) run.effects.text(path);
-    if (session !== undefined) this.scope.tables.sessions.note(session, sequence, run.effects);
+    context.effects.number(codeNumbers[code]).number(revision).number(count);
+    if (path !== undefined) context.effects.text(path);
+    if (session !== undefined) this.scope.tables.sessions.hashState(session, sequence, context.effects);
     return result;
   }
 
   /** Uses the state's format level, never the level in an entry header, so that all replicas decide alike. */
-  private isKnownTo(run: Run, kind: keyof CommandLevels): boolean {
-    return this.scope.software.commandLevels[kind] <= run.formatLevel;
+  private isEnabled(context: ApplyContext, kind: keyof CommandLevels): boolean {
+    return this.scope.software.commandLevels[kind] <= context.formatLevel;
   }
 
   /**
    * The epoch of a session opened by the current command, or `undefined` if the format level has no slots.
    */
-  private epochOf(run: Run): Epoch | undefined {
-    if (!this.isKnownTo(run, 'sessionSlot')) return undefined;
-    return { epochIndex: run.index, epochPosition: run.results.length };
+  private epochOf(context: ApplyContext): Epoch | undefined {
+    if (!this.isEnabled(context, 'sessionSlot')) return undefined;
+    return { epochIndex: context.index, epochPosition: context.results.length };
   }
 
   /** Whether the lock that guards the command still has the same holder. */
   private isGuardHeld({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
-    return existingOf(this.scope.layers.head(guard.key))?.createRevision === guard.createRevision;
+    return existingOf(this.scope.memtables.head(guard.key))?.createRevision === guard.createRevision;
   }
 
   /** Whether all ranges that the command needs have been fetched. If not, sets `run.needed`. */
-  private isLoaded(run: Run, operation: ClientOperation, rule: OperationRule<ClientOperation>): boolean {
+  private isPrefetched(
+    context: ApplyContext,
+    operation: ClientOperation,
+    rule: OperationRule<ClientOperation>,
+  ): boolean {
     if (rule.needs === undefined) return true;
-    const needed = rule.needs(this.scope, run, operation);
-    run.needed = needed === 'turn' ? undefined : needed;
+    const needed = rule.needs(this.scope, context, operation);
+    context.needed = needed === 'turn' ? undefined : needed;
     return needed === undefined;
   }
 }
 
-function endLoad(run: Run, load: Load): void {
+function endPrefetch(context: ApplyContext, load: Prefetch): void {
   load.close();
-  run.load = undefined;
+  context.load = undefined;
 }

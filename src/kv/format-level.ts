@@ -7,13 +7,13 @@ import { KvorumError } from '../base/errors.js';
 import type { ClientCommand, ClientOperation, Command, TransactionOperation } from './commands.js';
 
 /** Command features that were introduced at a later level than the command itself. */
-export type LaterPart = 'putWithLease' | 'guard';
+export type CommandFeature = 'putWithLease' | 'guard';
 
 /**
  * Everything that can be rejected because of the format level: client operations, their later features, and
  * leader commands.
  */
-export type LevelledKind = ClientOperation['kind'] | LaterPart | Exclude<Command['kind'], 'client'>;
+export type LevelledKind = ClientOperation['kind'] | CommandFeature | Exclude<Command['kind'], 'client'>;
 
 /**
  * The format level of each command, and of these features:
@@ -72,7 +72,7 @@ export const thisSoftware: Software = { formatLevelMax: formatLevels.max, comman
  * The most recently introduced feature that a command uses. It determines the format level that the command
  * needs.
  */
-export function newestPartOf(
+export function newestFeatureOf(
   { operation, guard }: Pick<ClientCommand, 'operation' | 'guard'>,
   levels: CommandLevels = commandLevels,
 ): LevelledKind {

@@ -1,4 +1,4 @@
-// A consistent view of a store that holds no LevelDB snapshot (storage/level/snapshot-gate.ts). The applied
+// A consistent view of a store that holds no LevelDB snapshot (storage/leveldb/snapshot-gate.ts). The applied
 // record and the tables have no history, so they are copied between two batches. History never changes, so it
 // is read from the store in short pages, up to the revision of that applied record. The view's owner must
 // suspend the removal of history until the view is closed, or expire the view first.
@@ -7,7 +7,7 @@ import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { RecordSpool } from './record-spool.js';
-import { folderRange, metadataPrefix, versionPrefix } from './records/schema.js';
+import { prefixRange, metadataPrefix, versionPrefix } from './records/schema.js';
 import type { OrderedStore, StoreRange, StoreRecord, StoreView } from './store.js';
 import { orderedKinds, type TableKinds } from './tables/index.js';
 
@@ -81,7 +81,7 @@ export class PinnedView implements StoreView {
   private copy(position: number, after: ByteString, done: Done): void {
     const prefix = this.prefixes[position];
     if (prefix === undefined) return done(undefined);
-    const page = { ...folderRange(prefix, after, pageRecords), bytesMax: pageBytes };
+    const page = { ...prefixRange(prefix, after, pageRecords), bytesMax: pageBytes };
     this.store.fetchRange(page, (error, records) => {
       if (error !== undefined || this.failure !== undefined) return done(error);
       const last = records.at(-1);

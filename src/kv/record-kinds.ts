@@ -4,7 +4,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { configurationRecord, type AppliedConfiguration } from './tables/configuration.js';
 import { leaseRecord, type LeaseRecord } from './tables/leases.js';
-import { momentRecord, type Moment } from './tables/moments.js';
+import { revisionTimeRecord, type RevisionTime } from './tables/revision-times.js';
 import { sessionRecord, type Session } from './tables/sessions.js';
 import { isOfKind, type RecordKind } from './records/record-kind.js';
 import {
@@ -12,24 +12,24 @@ import {
   corrupt,
   decodeApplied,
   decodeLive,
-  decodeRemoval,
+  decodeGcProgress,
   decodeStaging,
   decodeTombstone,
   encodeApplied,
   encodeLive,
-  encodeRemoval,
+  encodeGcProgress,
   encodeStaging,
   encodeTombstone,
   livePrefix,
-  placeOf,
-  removalKey,
+  positionOf,
+  gcProgressKey,
   stagingKey,
   supersededPrefix,
   tombstonePrefix,
   versionPrefix,
   type AppliedRecord,
   type Head,
-  type RemovalRecord,
+  type GcProgress,
   type StagingRecord,
   type Version,
 } from './records/schema.js';
@@ -42,12 +42,12 @@ interface Contents {
   tombstone: Head;
   version: Version;
   session: Session;
-  moment: Moment;
+  moment: RevisionTime;
   lease: LeaseRecord;
   configuration: AppliedConfiguration;
   applied: AppliedRecord;
   superseded: SupersededRecord;
-  removal: RemovalRecord;
+  removal: GcProgress;
   staging: StagingRecord;
 }
 
@@ -69,13 +69,13 @@ export const recordKinds = {
     inSnapshot: 'history',
     encode: encodeVersion,
     decode: (storeKey, record) => {
-      const place = placeOf(storeKey);
-      if (place === undefined) throw corrupt(storeKey, 'is not a history record');
-      return decodeVersion(record, undefined, place.revision, place.sub);
+      const position = positionOf(storeKey);
+      if (position === undefined) throw corrupt(storeKey, 'is not a history record');
+      return decodeVersion(record, undefined, position.revision, position.sub);
     },
   },
   session: sessionRecord,
-  moment: momentRecord,
+  moment: revisionTimeRecord,
   lease: leaseRecord,
   configuration: configurationRecord,
   applied: {
@@ -91,10 +91,10 @@ export const recordKinds = {
     decode: decodeSuperseded,
   },
   removal: {
-    keys: removalKey,
+    keys: gcProgressKey,
     inSnapshot: 'local',
-    encode: encodeRemoval,
-    decode: (_storeKey, record) => decodeRemoval(record),
+    encode: encodeGcProgress,
+    decode: (_storeKey, record) => decodeGcProgress(record),
   },
   staging: {
     keys: stagingKey,

@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
-import { Change } from './change.js';
+import { WriteTxn } from './write-txn.js';
 import type {
   Command,
   CommandResult,
@@ -17,7 +17,7 @@ import type {
 } from './commands.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
-import { Layers } from './layers.js';
+import { Memtables } from './memtables.js';
 import {
   countKeys,
   readPage,
@@ -33,7 +33,7 @@ import {
   type ChangesQuery,
   type KeyHistoryQuery,
 } from './reading/history.js';
-import { readAt, readWithin, unreadable, type Heavy } from './reading/reads.js';
+import { readAt, readWithin, revisionError, type Heavy } from './reading/reads.js';
 import { previousOf, readRevisions, revisionsInMemory, type Revisions } from './reading/revisions.js';
 import type { Pace, ScanSource } from './reading/scan.js';
 import { failureOf } from './records/failure.js';
@@ -41,29 +41,29 @@ import {
   appliedKey,
   corrupt,
   decodeApplied,
-  decodeRemoval,
+  decodeGcProgress,
   encodeApplied,
   historyEnd,
-  placeOf,
-  removalKey,
+  positionOf,
+  gcProgressKey,
   stateStart,
   subMax,
   type AppliedRecord,
-  type HistoryPlace,
+  type HistoryPosition,
   type Version,
 } from './records/schema.js';
-import { Removal } from './removal.js';
+import { GarbageCollector } from './gc.js';
 import { mayEndGap } from './revision-gaps.js';
-import { beginRun, provideTo, type EntryToApply, type Run } from './run.js';
+import { createApplyContext, provideTo, type EntryToApply, type ApplyContext } from './apply-context.js';
 import { hashHex, StateHashes } from './state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './store.js';
 import type { AppliedConfiguration } from './tables/configuration.js';
 import { Tables, type TableKinds, type TableName } from './tables/index.js';
 import { loadTables } from './tables/load.js';
 import type { Lease } from './tables/leases.js';
-import type { Moment } from './tables/moments.js';
+import type { RevisionTime } from './tables/revision-times.js';
 
-export type { EntryToApply } from './run.js';
+export type { EntryToApply } from './apply-context.js';
 export type { Pace } from './reading/scan.js';
 export type { Heavy } from './reading/reads.js';
 export type { ChangesPage, ChangesQuery, KeyHistoryQuery } from './reading/history.js';
@@ -84,16 +84,16 @@ export type ApplyStep =
  */
 export class StateMachine {
   private readonly store: OrderedStore;
-  private readonly layers: Layers;
-  private readonly change: Change;
+  private readonly memtables: Memtables;
+  private readonly change: WriteTxn;
   private readonly tables: Tables;
   private readonly software: Software;
   private readonly executor: Executor;
   private readonly hashes = new StateHashes();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
-  private readonly unpaced: Pace = (goOn) => this.store.fetchMany([], (error) => goOn(error));
-  private run: Run | undefined;
+  private readonly unpaced: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
+  private context: ApplyContext | undefined;
   private loaded = false;
   // What readers see: the state after the last entry that was applied in full.
   private visibleIndex = 0;
@@ -113,21 +113,21 @@ export class StateMachine {
   private frozenCompactedRevision: Revision = 0;
   private durableCompactedRevision: Revision = 0;
   /** The garbage collector for compacted history. */
-  readonly removal: Removal;
+  readonly removal: GarbageCollector;
 
   /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
   constructor(store: OrderedStore, software: Software, kinds: TableKinds, cacheBytesMax: number) {
     this.store = store;
     this.software = software;
-    this.layers = new Layers(store, cacheBytesMax);
+    this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
-    this.change = new Change(this.layers, this.tables, software.commandLevels.compact);
-    this.removal = new Removal(store, () => this.durableCompactedRevision);
-    const { layers, change, tables } = this;
-    this.executor = new Executor({ layers, change, tables, software });
+    this.change = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
+    this.removal = new GarbageCollector(store, () => this.durableCompactedRevision);
+    const { memtables, change, tables } = this;
+    this.executor = new Executor({ memtables, change, tables, software });
     this.scanSource = {
       store,
-      layers,
+      memtables,
       newestRevision: () => this.visibleRevision,
       compactedRevision: () => this.visibleCompactedRevision,
     };
@@ -161,7 +161,7 @@ export class StateMachine {
   }
 
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
-  momentThrough(clusterTimeMs: number, revision: Revision): Moment | undefined {
+  revisionTimeThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
     return this.tables.moments.newestThrough(clusterTimeMs, revision);
   }
 
@@ -218,7 +218,7 @@ export class StateMachine {
    * may end some.
    */
   leasesAfter(id: LeaseId, limit: number): readonly Lease[] | undefined {
-    return this.run === undefined ? this.tables.leases.after(id, limit) : undefined;
+    return this.context === undefined ? this.tables.leases.after(id, limit) : undefined;
   }
 
   /**
@@ -231,17 +231,17 @@ export class StateMachine {
 
   /** Memory used by the key cache and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
-    return this.layers.memoryBytes;
+    return this.memtables.memoryBytes;
   }
 
   /** The estimated size of the batch that `freeze` would return now. */
   get activeBytes(): number {
-    return this.layers.active.bytes + this.tables.groupBytes;
+    return this.memtables.active.bytes + this.tables.flushBytes;
   }
 
   /** The number of flushed memtables pinned by open reads; 0 when no read is open. */
-  get keptGroups(): number {
-    return this.layers.keptCount;
+  get pinnedMemtables(): number {
+    return this.memtables.pinnedCount;
   }
 
   /** Index of the last entry whose effects are durable in the store. */
@@ -273,10 +273,10 @@ export class StateMachine {
         applied = this.loadApplied(records.length > 0);
       });
       if (failure !== undefined) return done(failure);
-      this.checkHistory(applied?.revision ?? 0, this.removal.begun, (damage) => {
-        if (damage !== undefined) return done(damage);
+      this.checkHistory(applied?.revision ?? 0, this.removal.begun, (corruption) => {
+        if (corruption !== undefined) return done(corruption);
         loadTables(this.store, this.tables, (loadError) => {
-          this.tables.showSizes();
+          this.tables.publishSizes();
           done(loadError ?? failureOf(() => this.checkTables(applied)));
         });
       });
@@ -288,39 +288,39 @@ export class StateMachine {
    * apply the same entry again. Commands that were already executed are not repeated.
    */
   applyEntry(entry: EntryToApply): ApplyStep {
-    const run = (this.run ??= this.beginRun(entry));
+    const context = (this.context ??= this.beginEntry(entry));
     const { index, term, commands } = entry;
     assert(
-      index === run.index && term === run.term,
-      () => `entry ${index} of term ${term} interrupts entry ${run.index} of term ${run.term}`,
+      index === context.index && term === context.term,
+      () => `entry ${index} of term ${term} interrupts entry ${context.index} of term ${context.term}`,
     );
-    if (run.needed !== undefined) return waitingStep(run);
-    while (run.results.length < commands.length) {
-      const result = this.executor.execute(run, commands[run.results.length] as Command);
-      if (result === undefined) return waitingStep(run);
-      run.results.push(result);
+    if (context.needed !== undefined) return waitingStep(context);
+    while (context.results.length < commands.length) {
+      const result = this.executor.execute(context, commands[context.results.length] as Command);
+      if (result === undefined) return waitingStep(context);
+      context.results.push(result);
     }
     const { configuration: payload } = entry;
-    if (payload !== undefined) this.tables.configuration.change({ index, payload }, run.effects);
-    this.endRun(run);
-    return { kind: 'done', results: run.results };
+    if (payload !== undefined) this.tables.configuration.change({ index, payload }, context.effects);
+    this.endEntry(context);
+    return { kind: 'done', results: context.results };
   }
 
   /** Supplies the records that `needs` requested, read at any time since. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
-    assert(this.run !== undefined, 'a range is provided but no entry is being applied');
-    provideTo(this.run, range, records);
+    assert(this.context !== undefined, 'a range is provided but no entry is being applied');
+    provideTo(this.context, range, records);
   }
 
   /** A session's slot, for the responses to the last applied entry; `undefined` if it has none. */
   slotOf(sessionId: SessionId): SessionSlot | undefined {
-    assert(this.run === undefined, 'cannot look up a slot while an entry is partly applied');
+    assert(this.context === undefined, 'cannot look up a slot while an entry is partly applied');
     return this.tables.sessions.slotOf(sessionId);
   }
 
   /** The current record of a key. */
   get(key: ByteString): KeyRecord | undefined {
-    return readAt(this.layers, key, this.visibleRevision);
+    return readAt(this.memtables, key, this.visibleRevision);
   }
 
   /**
@@ -328,26 +328,26 @@ export class StateMachine {
    */
   getAt(key: ByteString, revision: Revision): KeyRecord | undefined {
     this.expectReadable(revision);
-    return readAt(this.layers, key, revision === 0 ? this.visibleRevision : revision);
+    return readAt(this.memtables, key, revision === 0 ? this.visibleRevision : revision);
   }
 
   /**
    * Like `getAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or many old
-   * versions. The caller can then try `getKnown`, and otherwise read the key with `range`.
+   * versions. The caller can then try `getCached`, and otherwise read the key with `range`.
    */
   getWithin(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
     this.expectReadable(revision);
-    return readWithin(this.layers, key, revision === 0 ? this.visibleRevision : revision, bytesMax);
+    return readWithin(this.memtables, key, revision === 0 ? this.visibleRevision : revision, bytesMax);
   }
 
   /**
    * Like `getAt`, from the cache only. `undefined` is a cache miss: it implies nothing about the key or about
    * errors.
    */
-  getKnown(key: ByteString, revision: Revision): KeyRecord | undefined {
+  getCached(key: ByteString, revision: Revision): KeyRecord | undefined {
     const at = revision === 0 ? this.visibleRevision : revision;
     const isReadable = at >= this.compactedRevision && at <= this.visibleRevision;
-    const record = isReadable ? this.layers.known(key) : undefined;
+    const record = isReadable ? this.memtables.cached(key) : undefined;
     return record !== undefined && record.modRevision <= at ? record : undefined;
   }
 
@@ -397,24 +397,24 @@ export class StateMachine {
    */
   recentRevisions(after: Revision): Revisions | undefined {
     if (after < this.durableCompactedRevision) return undefined;
-    return revisionsInMemory(this.layers, after, this.visibleRevision);
+    return revisionsInMemory(this.memtables, after, this.visibleRevision);
   }
 
   /**
-   * Reads one or more revisions after `place`, which may lie inside the first of them. `done` is never called
-   * before this returns. It gets COMPACTED if history after `place` is gone.
+   * Reads one or more revisions after `position`, which may lie inside the first of them. `done` is never called
+   * before this returns. It gets COMPACTED if history after `position` is gone.
    */
   readRevisions(
-    place: HistoryPlace,
+    position: HistoryPosition,
     through: Revision,
     done: (error: Error | undefined, found: Revisions) => void,
   ): void {
-    readRevisions(this.scanSource, place, through, done);
+    readRevisions(this.scanSource, position, through, done);
   }
 
   /** A key's record before a version that `recentRevisions` or `readRevisions` has just returned. */
   previousOf(version: Version): KeyRecord | undefined {
-    return previousOf(this.layers, version);
+    return previousOf(this.memtables, version);
   }
 
   /**
@@ -423,9 +423,9 @@ export class StateMachine {
    * applied. The records are generated lazily, but later entries do not affect them.
    */
   freeze(): Iterable<StoreOperation> | undefined {
-    assert(this.run === undefined, 'cannot flush while an entry is partly applied');
+    assert(this.context === undefined, 'cannot flush while an entry is partly applied');
     if (this.visibleIndex === this.frozenIndex) return undefined;
-    const layer = this.layers.freeze();
+    const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
     for (const table of this.tables.all) table.takeOperations(operations);
     const tables = this.tables.hash();
@@ -451,20 +451,20 @@ export class StateMachine {
     });
     this.frozenIndex = this.visibleIndex;
     this.frozenCompactedRevision = this.visibleCompactedRevision;
-    return { [Symbol.iterator]: () => layer.operations(operations) };
+    return { [Symbol.iterator]: () => memtable.operations(operations) };
   }
 
   /** Records that the batch of the last `freeze` is durable. */
-  writeResolved(): void {
-    this.layers.resolve();
+  flushCompleted(): void {
+    this.memtables.markFlushed();
     this.durableIndex = this.frozenIndex;
     this.durableCompactedRevision = this.frozenCompactedRevision;
   }
 
   private expectReadable(revision: Revision): void {
     if (revision === 0) return;
-    const refusal = unreadable(revision, this.visibleRevision, this.visibleCompactedRevision);
-    if (refusal !== undefined) throw refusal;
+    const rejection = revisionError(revision, this.visibleRevision, this.visibleCompactedRevision);
+    if (rejection !== undefined) throw rejection;
   }
 
   private loadApplied(hasState: boolean): AppliedRecord | undefined {
@@ -490,7 +490,7 @@ export class StateMachine {
       this.change.revision = applied.revision;
       this.change.compactedRevision = applied.compactedRevision;
       this.change.supersededBytes = applied.supersededBytes;
-      this.removal.begin(decodeRemoval(this.store.getSync(removalKey)));
+      this.removal.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.change.content.set(applied.contentHigh, applied.contentLow);
     }
     this.frozenIndex = this.visibleIndex;
@@ -505,7 +505,7 @@ export class StateMachine {
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {
-      const found = last === undefined ? 0 : placeOf(last.key)?.revision;
+      const found = last === undefined ? 0 : positionOf(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
       if (mayEndGap(revision)) return done(undefined);
       done(corrupt(appliedKey, `has revision ${revision}, but history ends at ${found}`));
@@ -521,7 +521,7 @@ export class StateMachine {
     throw corrupt(appliedKey, `says that the tables have hash ${expected}, but their records have ${found}`);
   }
 
-  private beginRun(entry: EntryToApply): Run {
+  private beginEntry(entry: EntryToApply): ApplyContext {
     assert(
       entry.index === this.visibleIndex + 1,
       () => `entry ${entry.index} is applied after ${this.visibleIndex}, not after ${entry.index - 1}`,
@@ -529,7 +529,7 @@ export class StateMachine {
     if (entry.formatLevel !== undefined) {
       checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');
     }
-    return beginRun(entry, {
+    return createApplyContext(entry, {
       clusterTimeMs: this.visibleClusterTimeMs,
       wallTimeMs: this.visibleWallTimeMs,
       formatLevel: this.visibleFormatLevel,
@@ -538,25 +538,25 @@ export class StateMachine {
     });
   }
 
-  private endRun(run: Run): void {
-    const [high, low] = run.effects.words();
+  private endEntry(context: ApplyContext): void {
+    const [high, low] = context.effects.words();
     this.stateHigh = high;
     this.stateLow = low;
     this.contentHigh = this.change.content.high;
     this.contentLow = this.change.content.low;
-    this.visibleIndex = run.index;
-    this.visibleTerm = run.term;
+    this.visibleIndex = context.index;
+    this.visibleTerm = context.term;
     this.visibleRevision = this.change.revision;
     this.visibleCompactedRevision = this.change.compactedRevision;
-    this.visibleClusterTimeMs = run.clusterTimeMs;
-    this.visibleWallTimeMs = run.wallTimeMs;
-    this.visibleFormatLevel = run.formatLevel;
-    this.tables.showSizes();
-    this.hashes.push(run.index, high, low);
-    this.run = undefined;
+    this.visibleClusterTimeMs = context.clusterTimeMs;
+    this.visibleWallTimeMs = context.wallTimeMs;
+    this.visibleFormatLevel = context.formatLevel;
+    this.tables.publishSizes();
+    this.hashes.push(context.index, high, low);
+    this.context = undefined;
   }
 }
 
-function waitingStep({ needed }: Run): ApplyStep {
+function waitingStep({ needed }: ApplyContext): ApplyStep {
   return needed === undefined ? { kind: 'more' } : { kind: 'needs', range: needed };
 }

@@ -111,7 +111,7 @@ export interface OrderedStore {
 export interface OpenStore extends OrderedStore {
   /**
    * True if an older release has opened the store, so that google/leveldb#320 may affect its files. Only range
-   * reads can be trusted then, and only after a check against the hashes (server/life/store-rebuild.ts).
+   * reads can be trusted then, and only after a check against the hashes (server/lifecycle/store-rebuild.ts).
    */
   readonly needsRebuild?: boolean;
   /** The size of the store's files when last measured. */

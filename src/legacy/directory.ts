@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { KvorumError } from '../base/errors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
-import { readJsonFile } from '../storage/folder/json-file.js';
+import { readJsonFile } from '../storage/data-dir/json-file.js';
 
 export interface LegacyMember {
   readonly nodeId: string;

@@ -4,7 +4,7 @@
 import { Level } from 'level';
 import { decodeVersions, encodeVersions } from '../backup/bodies.js';
 import { asBuffer, fromByteString, type ByteString } from '../base/bytes.js';
-import type { SavedVersion } from '../kv/saved/types.js';
+import type { SavedVersion } from '../kv/backup/types.js';
 import { ContentHash, hashHex, hashRecord } from '../kv/state-hash.js';
 
 export interface LiveKey {

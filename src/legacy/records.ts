@@ -4,7 +4,7 @@
 import { numberAt, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { Hash64 } from '../base/hash.js';
-import type { SavedVersion } from '../kv/saved/types.js';
+import type { SavedVersion } from '../kv/backup/types.js';
 import { hashDeletion, hashHex, hashRecord } from '../kv/state-hash.js';
 import type { LegacySession } from './sessions.js';
 

@@ -5,9 +5,9 @@ import { Level } from 'level';
 import { assertNever } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import type { SavedState } from '../kv/saved/state.js';
-import type { SavedPart, SavedVersion } from '../kv/saved/types.js';
-import { findStoreDamage } from '../storage/level/check.js';
+import type { SavedState } from '../kv/backup/state.js';
+import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
+import { findStoreCorruption } from '../storage/leveldb/check.js';
 import type { ReadOnlyWal } from '../storage/wal/read-only-wal.js';
 import { decodeBatch, type LegacyBatch, type LegacyOperation } from './commands.js';
 import { ScratchKeys, storeKey, type LiveKey } from './keys.js';
@@ -58,7 +58,7 @@ export class LegacyState {
   static async open({ original, copy, scratch }: LegacyPaths): Promise<LegacyState> {
     const opened: { close(): Promise<void> }[] = [];
     try {
-      const damage = await findStoreDamage(copy);
+      const damage = await findStoreCorruption(copy);
       if (damage !== undefined) throw new KvorumError('CORRUPT', damage);
       const encodings = { keyEncoding: 'buffer', valueEncoding: 'buffer' };
       const store: Database = new Level(copy, { ...encodings, createIfMissing: false });

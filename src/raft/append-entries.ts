@@ -4,7 +4,7 @@
 // "AppendEntries RPC, Receiver implementation" 1-5.
 
 import { assert } from '../base/assert.js';
-import { contradictsAppend } from './contradictions.js';
+import { contradictsAppend } from './divergence.js';
 import { noteAppended, noteTruncated } from './membership.js';
 import type { AppendEntries } from './messages.js';
 import { sendResult } from './output.js';
@@ -45,7 +45,7 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
   }
   // 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm".
   if (message.prevLogIndex > state.commitIndex && log.termAt(message.prevLogIndex) !== message.prevLogTerm) {
-    refuse(state, message.from, message.prevLogIndex, message.prevLogTerm);
+    reject(state, message.from, message.prevLogIndex, message.prevLogTerm);
     return;
   }
   appendNew(state, message.entries);
@@ -73,7 +73,7 @@ export function commitThrough(state: RaftState, index: LogIndex): void {
  * about the log: if the sender has since won this term, it would mistake that for a response to a current
  * request.
  */
-export function refuseOldLeader(state: RaftState, to: NodeId): void {
+export function rejectStaleAppend(state: RaftState, to: NodeId): void {
   // 1. "Reply false if term < currentTerm".
   sendResult(state, {
     kind: 'appendEntriesResult',
@@ -105,7 +105,7 @@ function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
       () => `the leader's entry ${firstIndex} conflicts with a committed one`,
     );
     log.truncateSuffix(firstIndex);
-    state.units.truncatedTo(firstIndex - 1);
+    state.persistQueue.truncatedTo(firstIndex - 1);
     noteTruncated(state, firstIndex);
     output.truncateSuffix = firstIndex;
   }
@@ -128,7 +128,7 @@ function acknowledge(state: RaftState, to: NodeId, matchIndex: LogIndex): void {
   });
 }
 
-function refuse(state: RaftState, to: NodeId, prevLogIndex: LogIndex, prevLogTerm: Term): void {
+function reject(state: RaftState, to: NodeId, prevLogIndex: LogIndex, prevLogTerm: Term): void {
   const { log } = state;
   // Committed entries are in the leader's log, so the logs match through commitIndex and the hint never needs
   // to be lower.

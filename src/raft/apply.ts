@@ -16,7 +16,7 @@ export function noteApplied(state: RaftState, index: LogIndex): void {
     () => `applied ${index}, but only ${apply.handedOutIndex} was handed out`,
   );
   apply.appliedIndex = Math.max(apply.appliedIndex, index);
-  apply.open.releaseThrough(index);
+  apply.pending.releaseThrough(index);
 }
 
 /** Hands over the committed, locally durable entries that fit the limit, or requests them from disk. */
@@ -24,24 +24,24 @@ export function handOutCommitted(state: RaftState): void {
   const { apply, log, config } = state;
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
   if (apply.handedOutIndex >= endIndex || apply.isReading) return;
-  const room = config.applyBytesMax - apply.open.bytes;
-  if (room <= 0 && apply.open.count > 0) return;
+  const availableBytes = config.applyBytesMax - apply.pending.bytes;
+  if (availableBytes <= 0 && apply.pending.count > 0) return;
   const firstIndex = apply.handedOutIndex + 1;
   if (firstIndex < log.cacheFirstIndex) {
-    if (apply.readAgainMs !== Infinity) return;
+    if (apply.retryReadMs !== Infinity) return;
     apply.isReading = true;
     const lastIndex = Math.min(endIndex, log.cacheFirstIndex - 1);
     state.output.requestEntries({
       reader: { for: 'apply' },
       firstIndex,
       lastIndex,
-      bytesMax: Math.max(1, room),
+      bytesMax: Math.max(1, availableBytes),
     });
     return;
   }
   const firstBytes = log.entry(firstIndex)?.payload.length ?? 0;
-  if (apply.open.count > 0 && firstBytes > room) return;
-  handOut(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: room }));
+  if (apply.pending.count > 0 && firstBytes > availableBytes) return;
+  handOut(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
 }
 
 /** Handles the result of a `readEntries` for the state machine. */
@@ -49,7 +49,7 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
   const { apply, log } = state;
   apply.isReading = false;
   if (entries.length === 0) {
-    apply.readAgainMs = state.now + state.config.heartbeatIntervalMs;
+    apply.retryReadMs = state.now + state.config.heartbeatIntervalMs;
     return;
   }
   // Committed entries are never truncated, so the result must be exactly the requested entries.
@@ -71,6 +71,6 @@ function handOut(state: RaftState, entries: readonly LogEntry[]): void {
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
   apply.handedOutIndex += entries.length;
-  apply.open.push(apply.handedOutIndex, bytes);
+  apply.pending.push(apply.handedOutIndex, bytes);
   output.commit(entries);
 }

@@ -13,11 +13,11 @@ export class ByteWindow {
   private lastIndexes: LogIndex[] = [];
   private sizes: number[] = [];
   private head = 0;
-  private openBytes = 0;
+  private pendingBytes = 0;
 
   /** Total bytes of the outstanding batches. */
   get bytes(): number {
-    return this.openBytes;
+    return this.pendingBytes;
   }
 
   /** Number of outstanding batches. */
@@ -34,13 +34,13 @@ export class ByteWindow {
     );
     this.lastIndexes.push(lastIndex);
     this.sizes.push(bytes);
-    this.openBytes += bytes;
+    this.pendingBytes += bytes;
   }
 
   /** Releases all batches that end at or below `index`. */
   releaseThrough(index: LogIndex): void {
     while (this.head < this.sizes.length && (this.lastIndexes[this.head] as number) <= index) {
-      this.openBytes -= this.sizes[this.head] as number;
+      this.pendingBytes -= this.sizes[this.head] as number;
       this.head++;
     }
     if (this.head === this.sizes.length) this.clear();
@@ -55,6 +55,6 @@ export class ByteWindow {
     this.lastIndexes.length = 0;
     this.sizes.length = 0;
     this.head = 0;
-    this.openBytes = 0;
+    this.pendingBytes = 0;
   }
 }

@@ -51,7 +51,7 @@ export class Configurations {
    * Whether the node is a voter in the latest committed configuration or any later one. A node that an
    * uncommitted configuration removes may still be needed to commit or overwrite that entry (§4.2.2).
    */
-  mayVoteYet(node: NodeId): boolean {
+  isVoterInAny(node: NodeId): boolean {
     return this.known.some(({ configuration }) => isVoter(configuration, node));
   }
 

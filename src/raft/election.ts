@@ -4,7 +4,7 @@
 // Figure 2 RequestVote.
 
 import { assert } from '../base/assert.js';
-import type { PreVote, PreVoteResult, RequestVote, RequestVoteResult, VoteRefusal } from './messages.js';
+import type { PreVote, PreVoteResult, RequestVote, RequestVoteResult, VoteRejection } from './messages.js';
 import { isPromised } from './lease.js';
 import { sendResult } from './output.js';
 import { isMember, isVoter, peersOf, voteResult } from './quorum.js';
@@ -15,7 +15,7 @@ import {
   becomeLeader,
   becomePreCandidate,
   canCampaign,
-  disksTakeMs,
+  diskAllowanceMs,
   newElectionDeadlineMs,
 } from './roles.js';
 import type { Candidate, Follower, PreCandidate, RaftState } from './state.js';
@@ -56,7 +56,7 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
  */
 function yieldsToOthers(state: RaftState): boolean {
   const { apply, log, configuration, config } = state;
-  const isApplying = apply.open.count > 0 || apply.isReading;
+  const isApplying = apply.pending.count > 0 || apply.isReading;
   const hasBacklog = isApplying && apply.handedOutIndex < Math.min(state.commitIndex, log.durableIndex);
   if (!hasBacklog || configuration.voters.every((voter) => voter === state.nodeId)) return false;
   state.yieldsUntilMs ??= state.now + config.electionTimeoutMsMax;
@@ -93,7 +93,7 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
 export function countOwnVote(state: RaftState, candidate: Candidate, sequence: number): void {
   if (sequence < candidate.voteSequence || candidate.votes.has(state.nodeId)) return;
   candidate.votes.set(state.nodeId, true);
-  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + disksTakeMs(state);
+  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
   countVotes(state, candidate);
 }
 
@@ -104,11 +104,11 @@ export function noteGrantDurable(state: RaftState, follower: Follower, sequence:
   if (follower.grantSequence === undefined || sequence < follower.grantSequence) return;
   follower.grantSequence = undefined;
   if (follower.leaderId !== undefined) return;
-  follower.electionDeadlineMs = newElectionDeadlineMs(state) + disksTakeMs(state);
+  follower.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
 }
 
 /** Resends the vote request after a reconnect, because the one on the previous link may be lost. */
-export function askAgain(state: RaftState, role: PreCandidate | Candidate, peer: NodeId): void {
+export function resendVoteRequest(state: RaftState, role: PreCandidate | Candidate, peer: NodeId): void {
   if (peer === state.nodeId || !isVoter(state.configuration, peer)) return;
   if (role.name === 'precandidate') preVote(state, peer);
   else requestVote(state, role, peer);
@@ -130,7 +130,7 @@ export function handlePreVote(state: RaftState, message: PreVote): void {
     // (etcd#8243).
     term: voteGranted ? message.term : state.currentTerm,
     voteGranted,
-    refusal: voteGranted ? undefined : preVoteRefusal(state, message),
+    refusal: voteGranted ? undefined : preVoteRejection(state, message),
   });
 }
 
@@ -154,8 +154,8 @@ export function handlePreVoteResult(state: RaftState, message: PreVoteResult): v
  * (§4.2.3).
  */
 export function isDisruptive(state: RaftState, message: RequestVote): boolean {
-  const isAskedFor = message.leadershipTransfer && isMember(state.configuration, message.from);
-  return !isAskedFor && isLeaderAlive(state);
+  const isTransfer = message.leadershipTransfer && isMember(state.configuration, message.from);
+  return !isTransfer && isLeaderAlive(state);
 }
 
 /** RequestVote RPC, receiver (Figure 2). Precondition: the message's term is currentTerm. */
@@ -177,7 +177,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
     to: message.from,
     term: state.currentTerm,
     voteGranted,
-    refusal: voteGranted ? undefined : voteRefusal(state, isFree, isBound),
+    refusal: voteGranted ? undefined : voteRejection(state, isFree, isBound),
   } as const;
   if (!voteGranted) {
     sendResult(state, result);
@@ -193,7 +193,9 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   // Followers).
   if (state.role.name === 'follower') {
     state.role.electionDeadlineMs = newElectionDeadlineMs(state);
-    state.role.grantSequence = state.hardStateChanged ? state.units.nextSequence : state.units.lastSequence;
+    state.role.grantSequence = state.hardStateChanged
+      ? state.persistQueue.nextSequence
+      : state.persistQueue.lastSequence;
   }
   // A repeated request also waits for the disk: the earlier grant may not be durable yet, and its response
   // may be lost.
@@ -209,7 +211,7 @@ export function handleRequestVoteResult(state: RaftState, message: RequestVoteRe
 }
 
 /** Rejects a vote request with a stale term, so that the sender learns the current one. */
-export function refuseOldVoteRequest(state: RaftState, to: NodeId): void {
+export function rejectStaleVoteRequest(state: RaftState, to: NodeId): void {
   sendResult(state, {
     kind: 'requestVoteResult',
     from: state.nodeId,
@@ -236,27 +238,27 @@ export function noteLinkDown(state: RaftState, peer: NodeId): void {
 
 /** Whether this member has no pending WAL write. */
 export function isDiskIdle(state: RaftState): boolean {
-  return state.units.isEmpty && !state.output.changesLog && !state.hardStateChanged;
+  return state.persistQueue.isEmpty && !state.output.changesLog && !state.hardStateChanged;
 }
 
 /** The reason for a rejected vote. */
-function voteRefusal(state: RaftState, isFree: boolean, isBound: boolean): VoteRefusal {
+function voteRejection(state: RaftState, isFree: boolean, isBound: boolean): VoteRejection {
   if (isBound) return 'leaderAlive';
-  return isFree ? logRefusal(state) : 'voted';
+  return isFree ? logRejection(state) : 'voted';
 }
 
 /** The reason for a rejected pre-vote. */
-function preVoteRefusal(state: RaftState, message: PreVote): VoteRefusal {
+function preVoteRejection(state: RaftState, message: PreVote): VoteRejection {
   if (isLeaderAlive(state)) return 'leaderAlive';
-  return message.term > state.currentTerm ? logRefusal(state) : 'termOver';
+  return message.term > state.currentTerm ? logRejection(state) : 'termOver';
 }
 
-function logRefusal({ isCatchingUp }: RaftState): VoteRefusal {
+function logRejection({ isCatchingUp }: RaftState): VoteRejection {
   return isCatchingUp ? 'catchingUp' : 'logBehind';
 }
 
 function preVote(state: RaftState, to: NodeId): void {
-  state.refusals.asked(to);
+  state.voteRejections.requested(to);
   state.output.send({
     kind: 'preVote',
     from: state.nodeId,
@@ -288,7 +290,7 @@ function recordVote(
   role: PreCandidate | Candidate,
   result: PreVoteResult | RequestVoteResult,
 ): void {
-  state.refusals.answered(result.from, result.voteGranted, result.refusal);
+  state.voteRejections.responded(result.from, result.voteGranted, result.refusal);
   if (result.voteGranted || !role.votes.has(result.from)) role.votes.set(result.from, result.voteGranted);
 }
 

@@ -5,23 +5,23 @@
 
 import { assert } from '../base/assert.js';
 import { commitThrough, followLeader } from './append-entries.js';
-import { contradictsResult } from './contradictions.js';
-import { promise } from './lease.js';
-import { letGo } from './membership.js';
-import { isDismissed } from './membership-change.js';
+import { contradictsResult } from './divergence.js';
+import { makeLeasePromise } from './lease.js';
+import { dropRemovedPeer } from './membership.js';
+import { hasLostVote } from './membership-change.js';
 import type { Heartbeat, HeartbeatResult } from './messages.js';
 import { sendResult } from './output.js';
 import type { Progress } from './progress.js';
 import { quorumValue } from './quorum.js';
-import { confirmRounds, promptestQuorum, repeatReadRequest } from './reads.js';
-import { askForLost } from './replication.js';
+import { confirmRounds, fastestQuorum, resendReadRequest } from './reads.js';
+import { probeForLoss } from './replication.js';
 import { becomeFollower, hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import { continueTransfer, isTransferLate, startTransfer } from './transfer.js';
 import type { NodeId } from './types.js';
 
 /** The minimum time that a read round waits for its first quorum before it includes the other peers. */
-const askRestMsMin = 2;
+const widenRoundMsMin = 2;
 
 /**
  * The leader's timer: steps down if necessary, and otherwise sends what is due. A late timer never causes a
@@ -43,13 +43,13 @@ export function leaderTimeout(state: RaftState, leader: Leader, isLate: boolean)
     return;
   }
   if (state.now >= leader.commitNoticeMs) sendCommitNotices(state, leader);
-  if (state.now >= leader.askRestMs) askRest(state, leader);
+  if (state.now >= leader.widenRoundMs) widenReadRound(state, leader);
 }
 
 function broadcastHeartbeat(state: RaftState, leader: Leader): void {
   leader.commitNoticeMs = Infinity;
-  leader.askRestMs = Infinity;
-  for (const peer of leader.removed.keys()) letGo(state, leader, peer, 0);
+  leader.widenRoundMs = Infinity;
+  for (const peer of leader.removed.keys()) dropRemovedPeer(state, leader, peer, 0);
   beginRound(state, leader, leader.progress.values());
 }
 
@@ -72,17 +72,17 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   // A round that is confirmed immediately (this is the only voter) is followed by another only if new reads
   // arrive.
   if (!reads.hasJoining || reads.isRoundOpen || !hasCommittedInTerm(state)) return;
-  const asked = promptestQuorum(state, leader);
-  beginRound(state, leader, asked);
-  if (asked.length === 0) return;
-  let patienceMs = askRestMsMin;
-  for (const { roundTrip } of asked) patienceMs = Math.max(patienceMs, 2 * (roundTrip.smoothedMs ?? 0));
-  leader.askRestMs = state.now + patienceMs;
+  const peers = fastestQuorum(state, leader);
+  beginRound(state, leader, peers);
+  if (peers.length === 0) return;
+  let waitMs = widenRoundMsMin;
+  for (const { roundTrip } of peers) waitMs = Math.max(waitMs, 2 * (roundTrip.smoothedMs ?? 0));
+  leader.widenRoundMs = state.now + waitMs;
 }
 
 /** The read round is overdue: sends it once to every peer that has not acknowledged it. */
-function askRest(state: RaftState, leader: Leader): void {
-  leader.askRestMs = Infinity;
+function widenReadRound(state: RaftState, leader: Leader): void {
+  leader.widenRoundMs = Infinity;
   if (!leader.reads.isRoundOpen) return;
   for (const progress of leader.progress.values()) {
     if (progress.acknowledgedRound < leader.round) sendHeartbeat(state, leader, progress);
@@ -100,15 +100,15 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
       `but its log ends at ${state.log.lastIndex}`,
   );
   commitThrough(state, message.leaderCommit);
-  sendHeartbeatResult(state, message.from, message.round, promise(state));
-  repeatReadRequest(state, follower);
+  sendHeartbeatResult(state, message.from, message.round, makeLeasePromise(state));
+  resendReadRequest(state, follower);
 }
 
 /**
  * Rejects a heartbeat with a stale term. The response must not echo the round: if the sender has since won
  * this term, it would count that as the acknowledgement of a round it has not sent yet.
  */
-export function refuseOldHeartbeat(state: RaftState, to: NodeId): void {
+export function rejectStaleHeartbeat(state: RaftState, to: NodeId): void {
   sendHeartbeatResult(state, to, 0, undefined);
 }
 
@@ -121,16 +121,16 @@ export function handleHeartbeatResult(
 ): void {
   // A diverged follower's response acknowledges nothing.
   if (contradictsResult(state, message)) return;
-  progress.roundTrip.answered(message.round, state.now);
+  progress.roundTrip.responded(message.round, state.now);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
   if (promisedMs >= state.config.electionTimeoutMsMin) progress.promises.promised(message.round);
   // The peer is alive, so unacknowledged entries are either being written or lost. Probing is cheap, and
   // without it a lost window would stay full forever (etcd-io/raft#31).
   if (progress.mode === 'probe') progress.resumeProbe();
-  else if (progress.isBehindSent) askForLost(state, progress);
+  else if (progress.hasUnacknowledged) probeForLoss(state, progress);
   confirmRounds(state, leader);
-  letGo(state, leader, message.from, message.commitIndex);
+  dropRemovedPeer(state, leader, message.from, message.commitIndex);
 }
 
 /**
@@ -142,7 +142,7 @@ function mustStepDown(state: RaftState, leader: Leader): boolean {
   if (!hasQuorum(state, leader)) return true;
   const isHung = isDiskHung(state);
   if (isTransferLate(state, leader)) {
-    if (isHung || isDismissed(state)) return true;
+    if (isHung || hasLostVote(state)) return true;
     leader.transfer = undefined;
   }
   if (!isHung || leader.transfer !== undefined) return false;
@@ -162,7 +162,7 @@ function hasQuorum(state: RaftState, leader: Leader): boolean {
 
 /** A leader whose disk hangs would keep the cluster from electing one that can write (hashicorp/raft#503). */
 function isDiskHung(state: RaftState): boolean {
-  return state.now - state.units.underWaySinceMs > state.config.diskHungMs;
+  return state.now - state.persistQueue.busySinceMs > state.config.diskHungMs;
 }
 
 /**

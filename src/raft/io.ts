@@ -127,7 +127,7 @@ export interface ConfirmedRead {
  * A divergence: an entry that a member knows to be committed is missing from the log of a later leader. No
  * fault that Raft tolerates can cause this, but a disk that was rolled back can.
  */
-export interface Contradiction {
+export interface LogDivergence {
   readonly term: Term;
   readonly leaderId: NodeId;
   /** The member that has the committed entry. The local node is either this member or the leader. */
@@ -144,7 +144,7 @@ export interface Output {
    * On the diverged member this is fatal: the rest of the output must be discarded and no more requests
    * served. On the leader it is only reported, and repeats while the member keeps responding.
    */
-  readonly contradiction?: Contradiction;
+  readonly contradiction?: LogDivergence;
   /** Present if step 1 has anything to persist. */
   readonly persist?: Persist;
   readonly hardState?: HardState;

@@ -8,20 +8,20 @@ import type { RaftState } from './state.js';
 
 /**
  * The fraction of a promise that the leader relies on. The remainder covers clock drift of up to 2% and twice
- * the longest undetected clock pause (`unnoticedShare`).
+ * the longest undetected clock pause (`undetectedPauseShare`).
  */
 const leaseShare = 7 / 8;
 /**
  * The longest undetected clock pause, as a fraction of the minimum election timeout. A node whose clock may
  * have paused for longer must not use its lease.
  */
-export const unnoticedShare = 1 / 25;
+export const undetectedPauseShare = 1 / 25;
 
 /**
  * Makes a follower's lease promise: for the returned number of milliseconds it helps no other node become
  * leader, unless its leader requests a transfer. Returns `undefined` if leases are off.
  */
-export function promise(state: RaftState): number | undefined {
+export function makeLeasePromise(state: RaftState): number | undefined {
   if (!state.leaderLease) return undefined;
   const { electionTimeoutMsMin } = state.config;
   state.promisedUntilMs = state.now + electionTimeoutMsMin;
@@ -40,7 +40,7 @@ export function isPromised(state: RaftState): boolean {
  */
 export function holdsLease(state: RaftState, nowMs: number): boolean {
   const { role, config, configuration, nodeId } = state;
-  if (!state.leaderLease || role.name !== 'leader' || role.hasHandedOver) return false;
+  if (!state.leaderLease || role.name !== 'leader' || role.hasStartedTransfer) return false;
   if (!hasCommittedInTerm(state)) return false;
   const fromMs = quorumValue(configuration, (node) =>
     node === nodeId ? Infinity : (role.progress.get(node)?.promises.fromMs ?? -Infinity),

@@ -19,7 +19,7 @@ export function continueChange(state: RaftState, leader: Leader): void {
     // A leader that inherited the joint configuration must first commit an entry in its own term.
     if (!hasCommittedInTerm(state)) return;
     appendAsLeader(state, leader, [{ kind: 'configuration', payload: configuration.successor }]);
-  } else if (isDismissed(state)) {
+  } else if (hasLostVote(state)) {
     startTransfer(state, undefined);
   }
 }
@@ -27,6 +27,6 @@ export function continueChange(state: RaftState, leader: Leader): void {
 /**
  * Whether a committed configuration has removed this member's vote. Such a leader only transfers leadership.
  */
-export function isDismissed({ configurations, configuration, commitIndex, nodeId }: RaftState): boolean {
+export function hasLostVote({ configurations, configuration, commitIndex, nodeId }: RaftState): boolean {
   return configurations.latestIndex <= commitIndex && !isVoter(configuration, nodeId);
 }

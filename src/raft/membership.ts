@@ -11,7 +11,7 @@ import type { Leader, RaftState } from './state.js';
 import type { LogEntry, LogIndex, NodeId } from './types.js';
 
 /** How long a leader keeps replicating to a removed peer that has not learned of its removal. */
-const removedHeardMs = 10_000;
+const removedPeerGraceMs = 10_000;
 
 /**
  * Whether a leader may start a change: the previous one is complete, and the leader has committed an entry in
@@ -41,12 +41,17 @@ export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
 }
 
 /**
- * Stops replicating to a removed peer once its commit index covers its removal, or after `removedHeardMs`.
+ * Stops replicating to a removed peer once its commit index covers its removal, or after `removedPeerGraceMs`.
  */
-export function letGo(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
+export function dropRemovedPeer(
+  state: RaftState,
+  leader: Leader,
+  peer: NodeId,
+  peerCommitIndex: LogIndex,
+): void {
   const removed = leader.removed.get(peer);
   if (removed === undefined) return;
-  if (peerCommitIndex < removed.index && state.now - removed.sinceMs < removedHeardMs) return;
+  if (peerCommitIndex < removed.index && state.now - removed.sinceMs < removedPeerGraceMs) return;
   leader.removed.delete(peer);
   leader.progress.delete(peer);
 }
@@ -55,14 +60,14 @@ function adoptLatest(state: RaftState): void {
   const { latest } = state.configurations;
   if (latest === state.configuration) return;
   state.configuration = latest;
-  if (state.role.name === 'leader') followMembers(state, state.role);
+  if (state.role.name === 'leader') syncProgress(state, state.role);
 }
 
 /**
  * Tracks progress for all members. Removed peers stay for a while, because only the leader can notify them of
  * their removal.
  */
-function followMembers(state: RaftState, { progress, removed }: Leader): void {
+function syncProgress(state: RaftState, { progress, removed }: Leader): void {
   for (const peer of peersOf(state.configuration, state.nodeId)) {
     removed.delete(peer);
     if (!progress.has(peer)) progress.set(peer, new Progress(peer, state.log, state.now));

@@ -21,7 +21,7 @@ export interface PreVote extends Envelope {
 }
 
 /** The reason for a rejected vote. For diagnostics only. */
-export type VoteRefusal = 'leaderAlive' | 'logBehind' | 'voted' | 'termOver' | 'catchingUp';
+export type VoteRejection = 'leaderAlive' | 'logBehind' | 'voted' | 'termOver' | 'catchingUp';
 
 /**
  * `term` is the request's term if granted. Otherwise it is the responder's currentTerm, so that a lagging
@@ -31,7 +31,7 @@ export interface PreVoteResult extends Envelope {
   readonly kind: 'preVoteResult';
   readonly voteGranted: boolean;
   /** `undefined` if the vote is granted. */
-  readonly refusal: VoteRefusal | undefined;
+  readonly refusal: VoteRejection | undefined;
 }
 
 /** RequestVote RPC (Figure 2). */
@@ -47,7 +47,7 @@ export interface RequestVoteResult extends Envelope {
   readonly kind: 'requestVoteResult';
   readonly voteGranted: boolean;
   /** `undefined` if the vote is granted. */
-  readonly refusal: VoteRefusal | undefined;
+  readonly refusal: VoteRejection | undefined;
 }
 
 /** AppendEntries RPC (Figure 2). Heartbeats are a separate message, `Heartbeat`. */
@@ -102,7 +102,7 @@ export interface HeartbeatResult extends Envelope {
 
 /**
  * Notifies a member that the leader lacks an entry which the member reported as committed
- * (contradictions.ts).
+ * (divergence.ts).
  */
 export interface HistoryDiffers extends Envelope {
   readonly kind: 'historyDiffers';

@@ -4,7 +4,7 @@
 
 import type {
   ConfirmedRead,
-  Contradiction,
+  LogDivergence,
   Output,
   Persist,
   ProposalResult,
@@ -12,20 +12,20 @@ import type {
 } from './io.js';
 import type { Message } from './messages.js';
 import type { HardState, LogEntry, LogIndex, NodeId, Term } from './types.js';
-import type { UnitQueue } from './unit-queue.js';
+import type { PersistQueue } from './persist-queue.js';
 
-const nothing: readonly never[] = Object.freeze([]);
+const empty: readonly never[] = Object.freeze([]);
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 export class OutputCollector {
   truncateSuffix: LogIndex | undefined;
   proposal: ProposalResult | undefined;
-  contradiction: Contradiction | undefined;
-  private entries: readonly LogEntry[] = nothing;
+  contradiction: LogDivergence | undefined;
+  private entries: readonly LogEntry[] = empty;
   private messages: Message[] | undefined;
   private messagesAfterPersist: Message[] | undefined;
-  private committed: readonly LogEntry[] = nothing;
+  private committed: readonly LogEntry[] = empty;
   private readEntries: ReadEntriesRequest[] | undefined;
   private sendSnapshots: NodeId[] | undefined;
   private reads: ConfirmedRead[] | undefined;
@@ -76,13 +76,13 @@ export class OutputCollector {
   take(persist: Persist | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
     const output: Mutable<Output> = {
       entries: this.entries,
-      messages: this.messages ?? nothing,
-      messagesAfterPersist: this.messagesAfterPersist ?? nothing,
+      messages: this.messages ?? empty,
+      messagesAfterPersist: this.messagesAfterPersist ?? empty,
       committed: this.committed,
-      readEntries: this.readEntries ?? nothing,
-      sendSnapshots: this.sendSnapshots ?? nothing,
-      reads: this.reads ?? nothing,
-      readsFailed: this.readsFailed ?? nothing,
+      readEntries: this.readEntries ?? empty,
+      sendSnapshots: this.sendSnapshots ?? empty,
+      reads: this.reads ?? empty,
+      readsFailed: this.readsFailed ?? empty,
       deadlineMs,
     };
     if (persist !== undefined) output.persist = persist;
@@ -98,10 +98,10 @@ export class OutputCollector {
     this.truncateSuffix = undefined;
     this.proposal = undefined;
     this.contradiction = undefined;
-    this.entries = nothing;
+    this.entries = empty;
     this.messages = undefined;
     this.messagesAfterPersist = undefined;
-    this.committed = nothing;
+    this.committed = empty;
     this.readEntries = undefined;
     this.sendSnapshots = undefined;
     this.reads = undefined;
@@ -111,13 +111,13 @@ export class OutputCollector {
 
 /** The part of a member's state that determines when a response may be sent. */
 interface ResultSender {
-  readonly units: UnitQueue;
+  readonly persistQueue: PersistQueue;
   readonly currentTerm: Term;
   readonly output: OutputCollector;
 }
 
 /** Sends a response that depends only on currentTerm being durable. */
 export function sendResult(sender: ResultSender, message: Message): void {
-  if (sender.units.durableTerm === sender.currentTerm) sender.output.send(message);
+  if (sender.persistQueue.durableTerm === sender.currentTerm) sender.output.send(message);
   else sender.output.sendAfterPersist(message);
 }

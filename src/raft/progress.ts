@@ -11,7 +11,7 @@
 
 import { assert } from '../base/assert.js';
 import { ByteWindow } from './byte-window.js';
-import { PromiseTimes } from './promise-times.js';
+import { LeaseAcks } from './lease-acks.js';
 import { RoundTrip } from './round-trip.js';
 import type { LogIndex, NodeId } from './types.js';
 
@@ -34,12 +34,12 @@ export class Progress {
   /** When the peer's last message in this term arrived. Initially the time when tracking began. */
   heardMs: number;
   /** Whether the peer has sent any message to this leader. */
-  hasAnswered = false;
+  hasResponded = false;
   /** The peer has applied at least this much, as reported since its link last opened; 0 when unknown. */
   appliedIndex: LogIndex = 0;
   readonly roundTrip = new RoundTrip();
   /** The start of the peer's latest lease promise. */
-  readonly promises = new PromiseTimes();
+  readonly promises = new LeaseAcks();
   /** The highest heartbeat round of this leader that the peer has acknowledged. */
   acknowledgedRound = 0;
   /** The highest commit index sent to the peer. Used only to skip redundant commit notices. */
@@ -50,7 +50,7 @@ export class Progress {
   private currentMode: ProgressMode = 'probe';
   private match: LogIndex = 0;
   private next: LogIndex;
-  private probeUnanswered = false;
+  private isProbePending = false;
   private resets = 0;
 
   /**
@@ -87,14 +87,14 @@ export class Progress {
   }
 
   /** Whether any pipelined entries are unacknowledged. */
-  get isBehindSent(): boolean {
+  get hasUnacknowledged(): boolean {
     return this.currentMode === 'replicate' && this.match + 1 < this.next;
   }
 
   /** Whether a message whose first entry has `bytes` may be sent now. */
   canSend(bytes: number, limits: WindowLimits): boolean {
     if (this.currentMode === 'snapshot') return false;
-    if (this.currentMode === 'probe') return !this.probeUnanswered;
+    if (this.currentMode === 'probe') return !this.isProbePending;
     if (this.inFlight.count === 0) return true;
     return (
       this.inFlight.count < limits.inFlightMessagesMax &&
@@ -110,7 +110,7 @@ export class Progress {
     );
     assert(lastIndex >= this.next, () => `entries through ${lastIndex} sent while ${this.next} was next`);
     if (this.currentMode === 'probe') {
-      this.probeUnanswered = true;
+      this.isProbePending = true;
       return;
     }
     this.next = lastIndex + 1;
@@ -119,7 +119,7 @@ export class Progress {
 
   /** Records that an empty probe was sent. */
   sentProbe(): void {
-    this.probeUnanswered = true;
+    this.isProbePending = true;
   }
 
   /**
@@ -127,8 +127,8 @@ export class Progress {
    * duplicate ones are harmless.
    */
   acknowledged(matchIndex: LogIndex): boolean {
-    const isNews = matchIndex > this.match;
-    if (isNews) {
+    const isNew = matchIndex > this.match;
+    if (isNew) {
       this.match = matchIndex;
       this.next = Math.max(this.next, matchIndex + 1);
       this.inFlight.releaseThrough(matchIndex);
@@ -136,9 +136,9 @@ export class Progress {
     // Replication resumes, even from mode `snapshot`, if the response confirms at least the known match and
     // the log still continues from there. A lower index responds to an older request, so the match point is
     // still unknown or still truncated.
-    const isAnswer = matchIndex >= this.match && matchIndex >= this.log.baseIndex;
-    if (this.currentMode !== 'replicate' && isAnswer) this.becomeReplicate();
-    return isNews;
+    const confirmsMatch = matchIndex >= this.match && matchIndex >= this.log.baseIndex;
+    if (this.currentMode !== 'replicate' && confirmsMatch) this.becomeReplicate();
+    return isNew;
   }
 
   /**
@@ -167,21 +167,21 @@ export class Progress {
   pause(): void {
     if (this.currentMode === 'snapshot') return;
     this.becomeProbe();
-    this.probeUnanswered = true;
+    this.isProbePending = true;
   }
 
   /** Allows another probe, because the peer has proved to be alive. */
   resumeProbe(): void {
-    this.probeUnanswered = false;
+    this.isProbePending = false;
   }
 
   /** Handles a move of the log's base. If nextIndex was truncated, probes the peer again. */
   logTruncated(): void {
     if (this.currentMode === 'snapshot' || this.next > this.log.baseIndex) return;
     // A silent peer stays paused.
-    const isWaiting = this.currentMode === 'probe' && this.probeUnanswered;
+    const isWaiting = this.currentMode === 'probe' && this.isProbePending;
     this.enter('probe', this.log.lastIndex + 1);
-    this.probeUnanswered = isWaiting;
+    this.isProbePending = isWaiting;
   }
 
   /**
@@ -191,7 +191,7 @@ export class Progress {
   snapshotEnded(installed: boolean): void {
     if (this.currentMode !== 'snapshot') return;
     this.becomeProbe();
-    this.probeUnanswered = !installed;
+    this.isProbePending = !installed;
   }
 
   /**
@@ -213,7 +213,7 @@ export class Progress {
   private enter(mode: ProgressMode, nextIndex: LogIndex): void {
     this.currentMode = mode;
     this.next = nextIndex;
-    this.probeUnanswered = false;
+    this.isProbePending = false;
     this.inFlight.clear();
   }
 }

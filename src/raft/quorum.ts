@@ -51,15 +51,15 @@ export function quorumValue(configuration: Configuration, valueOf: (node: NodeId
 
 function majorityResult(voters: readonly NodeId[], votes: Votes): VoteResult {
   let granted = 0;
-  let refused = 0;
+  let rejected = 0;
   for (const voter of voters) {
     const vote = votes.get(voter);
     if (vote === true) granted++;
-    else if (vote === false) refused++;
+    else if (vote === false) rejected++;
   }
   const majority = majorityOf(voters);
   if (granted >= majority) return 'won';
-  return voters.length - refused < majority ? 'lost' : 'pending';
+  return voters.length - rejected < majority ? 'lost' : 'pending';
 }
 
 function majorityValue(voters: readonly NodeId[], valueOf: (node: NodeId) => number): number {

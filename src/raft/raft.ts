@@ -8,7 +8,13 @@ import { ApplyQueue } from './apply-queue.js';
 import { handOutCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
 import type { RaftConfig } from './config.js';
 import { Configurations } from './configurations.js';
-import { askAgain, countOwnVote, electionTimeout, noteGrantDurable, noteLinkDown } from './election.js';
+import {
+  resendVoteRequest,
+  countOwnVote,
+  electionTimeout,
+  noteGrantDurable,
+  noteLinkDown,
+} from './election.js';
 import { leaderTimeout, openReadRound } from './heartbeat.js';
 import { holdsLease } from './lease.js';
 import type { EntryReader, Input, Output, Persist } from './io.js';
@@ -19,7 +25,7 @@ import { OutputCollector } from './output.js';
 import type { ProgressMode } from './progress.js';
 import { peersOf } from './quorum.js';
 import { readIndex } from './reads.js';
-import { Refusals, type VoterAnswer } from './refusals.js';
+import { VoteRejections, type VoterResponse } from './vote-rejections.js';
 import { receive } from './receive.js';
 import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from './replication.js';
 import { canCampaign, leaderIdOf, firstElectionDeadlineMs } from './roles.js';
@@ -27,7 +33,7 @@ import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
 import { notePeerApplied, resumeTakeOver, startTransfer } from './transfer.js';
 import type { Configuration, LogEntry, LogIndex, NodeId, RecoveredState, Term } from './types.js';
-import { UnitQueue } from './unit-queue.js';
+import { PersistQueue } from './persist-queue.js';
 
 export interface RaftOptions {
   readonly nodeId: NodeId;
@@ -84,13 +90,13 @@ export interface PeerProgress {
  * Cache kept for entries with no known consumer. It serves followers that lag slightly when this member is
  * elected.
  */
-const spentBytesMax = 2 * 1_048_576;
+const consumedBytesMax = 2 * 1_048_576;
 
 /**
  * The index through which entries were handed to the state machine and, on a leader, replicated to all
  * followers.
  */
-function spentThrough({ apply, role }: RaftState): LogIndex {
+function consumedThrough({ apply, role }: RaftState): LogIndex {
   let through = apply.handedOutIndex;
   if (role.name !== 'leader') return through;
   for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
@@ -140,11 +146,11 @@ export class Raft {
       readConfiguration: options.readConfiguration ?? ((): Configuration => configuration),
       prng: new Prng(options.seed),
       log,
-      units: new UnitQueue(recovered.hardState.currentTerm),
+      persistQueue: new PersistQueue(recovered.hardState.currentTerm),
       apply: new ApplyQueue(appliedIndex),
       output: new OutputCollector(),
       peerReads: new Set(),
-      refusals: new Refusals(),
+      voteRejections: new VoteRejections(),
       now,
       currentTerm: recovered.hardState.currentTerm,
       votedFor: recovered.hardState.votedFor,
@@ -155,7 +161,7 @@ export class Raft {
       yieldsUntilMs: undefined,
       hardStateChanged: false,
       commitIndex,
-      commitIndexPutOut: Math.min(commitIndex, recovered.hardState.commitIndex),
+      lastOutputCommitIndex: Math.min(commitIndex, recovered.hardState.commitIndex),
       role,
     };
     const later = recovered.log.configurations?.filter(({ index }) => index > appliedIndex);
@@ -189,7 +195,7 @@ export class Raft {
         this.persisted({ term: input.term, index: input.index, sequence: input.sequence });
         break;
       case 'unitHeldUp':
-        state.units.noteOwnWrite(state.now);
+        state.persistQueue.noteInternalWrite(state.now);
         break;
       case 'applied':
         noteApplied(state, input.index);
@@ -228,7 +234,7 @@ export class Raft {
       default:
         assertNever(input);
     }
-    return this.settle();
+    return this.finishStep();
   }
 
   get nodeId(): NodeId {
@@ -297,18 +303,18 @@ export class Raft {
 
   /** When the WAL write in progress started, on the core's clock; `undefined` if the disk is idle. */
   get diskBusySinceMs(): number | undefined {
-    const { underWaySinceMs } = this.state.units;
+    const { busySinceMs: underWaySinceMs } = this.state.persistQueue;
     return underWaySinceMs === Infinity ? undefined : underWaySinceMs;
   }
 
   /** The slowest WAL write of the last 5 to 10 s; 0 if there was none. */
   get slowestSyncMs(): number {
-    return this.state.units.slowestSync.recentMs(this.state.now);
+    return this.state.persistQueue.slowestSync.recentMs(this.state.now);
   }
 
   /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
-  answerOf(peer: NodeId): VoterAnswer | undefined {
-    return this.state.refusals.of(peer);
+  voteResponseOf(peer: NodeId): VoterResponse | undefined {
+    return this.state.voteRejections.of(peer);
   }
 
   /** Payload bytes of entries in memory. */
@@ -319,10 +325,10 @@ export class Raft {
   /** When the next timeout is due, as in the last output. Finite. */
   get deadlineMs(): number {
     const { role, apply } = this.state;
-    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, apply.readAgainMs);
+    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, apply.retryReadMs);
     const transferMs = role.transfer?.deadlineMs ?? Infinity;
-    const { nextHeartbeatMs, commitNoticeMs, askRestMs } = role;
-    return Math.min(nextHeartbeatMs, commitNoticeMs, askRestMs, transferMs, apply.readAgainMs);
+    const { nextHeartbeatMs, commitNoticeMs, widenRoundMs: askRestMs } = role;
+    return Math.min(nextHeartbeatMs, commitNoticeMs, askRestMs, transferMs, apply.retryReadMs);
   }
 
   /** Whether this member neither votes nor stands for election, because its log may have lost entries. */
@@ -377,21 +383,21 @@ export class Raft {
       inFlightMessages: progress.inFlight.count,
       inFlightBytes: progress.inFlight.bytes,
       heardMs: progress.heardMs,
-      hasAnswered: progress.hasAnswered,
+      hasAnswered: progress.hasResponded,
       roundTripMs: progress.roundTrip.smoothedMs,
     }));
   }
 
   private timeout(isLate: boolean): void {
     const { state } = this;
-    if (state.now >= state.apply.readAgainMs) state.apply.readAgainMs = Infinity;
+    if (state.now >= state.apply.retryReadMs) state.apply.retryReadMs = Infinity;
     if (state.role.name === 'leader') leaderTimeout(state, state.role, isLate);
     else if (!isLate) electionTimeout(state, state.role);
   }
 
   private persisted(persist: Persist): void {
     const { state } = this;
-    const coveredIndex = state.units.complete(persist, state.now);
+    const coveredIndex = state.persistQueue.complete(persist, state.now);
     state.log.markDurable(coveredIndex);
     if (state.role.name === 'candidate') countOwnVote(state, state.role, persist.sequence);
     else if (state.role.name === 'follower') noteGrantDurable(state, state.role, persist.sequence);
@@ -412,12 +418,12 @@ export class Raft {
   private peerUp(peer: NodeId): void {
     const { role } = this.state;
     if (role.name === 'leader') role.progress.get(peer)?.becomeProbe();
-    else if (role.name !== 'follower') askAgain(this.state, role, peer);
+    else if (role.name !== 'follower') resendVoteRequest(this.state, role, peer);
   }
 
   private peerDown(peer: NodeId): void {
     const { state } = this;
-    state.refusals.forget(peer);
+    state.voteRejections.forget(peer);
     // A process that restarts applies its log again from the last index in its store.
     const progress = state.role.name === 'leader' ? state.role.progress.get(peer) : undefined;
     if (progress !== undefined) progress.appliedIndex = 0;
@@ -426,7 +432,7 @@ export class Raft {
   }
 
   /** Does the follow-up work common to all inputs, once per step, and returns the output. */
-  private settle(): Output {
+  private finishStep(): Output {
     const { state } = this;
     state.configurations.commitThrough(state.commitIndex);
     if (state.role.name === 'leader') {
@@ -436,24 +442,24 @@ export class Raft {
     }
     handOutCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);
-    state.log.evict(spentBytesMax, spentThrough(state));
-    return this.putOut();
+    state.log.evict(consumedBytesMax, consumedThrough(state));
+    return this.takeOutput();
   }
 
-  private putOut(): Output {
+  private takeOutput(): Output {
     const { state } = this;
     const { output } = state;
     if (!state.hardStateChanged && !output.changesLog)
       return output.take(undefined, undefined, this.deadlineMs);
-    const isHardStateNew = state.hardStateChanged || state.commitIndex > state.commitIndexPutOut;
+    const isHardStateNew = state.hardStateChanged || state.commitIndex > state.lastOutputCommitIndex;
     const hardState = {
       currentTerm: state.currentTerm,
       votedFor: state.votedFor,
       commitIndex: state.commitIndex,
     };
     state.hardStateChanged = false;
-    state.commitIndexPutOut = state.commitIndex;
-    const persist = state.units.put(state.currentTerm, state.log.lastIndex, state.now);
+    state.lastOutputCommitIndex = state.commitIndex;
+    const persist = state.persistQueue.put(state.currentTerm, state.log.lastIndex, state.now);
     return output.take(persist, isHardStateNew ? hardState : undefined, this.deadlineMs);
   }
 }

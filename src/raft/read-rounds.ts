@@ -55,12 +55,12 @@ export class ReadRounds {
   }
 
   /**
-   * Removes each request whose round is confirmed for its node, and calls `answer` for it. `confirmedFor`
+   * Removes each request whose round is confirmed for its node, and calls `respond` for it. `confirmedFor`
    * counts the request itself as that node's acknowledgement.
    */
   release(
     confirmedFor: (from: NodeId) => number,
-    answer: (request: ReadRequest, readIndex: LogIndex) => void,
+    respond: (request: ReadRequest, readIndex: LogIndex) => void,
   ): void {
     if (this.batches.length === 0) return;
     const confirmed = new Map<NodeId, number>();
@@ -73,7 +73,7 @@ export class ReadRounds {
         }
         if (round < batch.round) return true;
         this.waiting--;
-        answer(request, batch.readIndex);
+        respond(request, batch.readIndex);
         return false;
       });
     }

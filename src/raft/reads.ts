@@ -4,7 +4,7 @@
 // dissertation §6.4.
 
 import { commitThrough } from './append-entries.js';
-import { contradictsCommitted } from './contradictions.js';
+import { contradictsCommitted } from './divergence.js';
 import { holdsLease } from './lease.js';
 import type { ReadIndexRequest, ReadIndexResult } from './messages.js';
 import { sendResult } from './output.js';
@@ -29,14 +29,14 @@ export function readIndex(state: RaftState, requestId: number, mayUseLease: bool
     role.reads.add({ from: state.nodeId, requestId });
     return;
   }
-  const mayAsk =
+  const canForward =
     role.name === 'follower' && role.leaderId !== undefined && role.waitingReads.length < config.readsMax;
-  if (!mayAsk) {
+  if (!canForward) {
     output.failRead(requestId);
     return;
   }
   role.waitingReads.push(requestId);
-  askLeader(state, role, requestId);
+  sendReadRequest(state, role, requestId);
 }
 
 /**
@@ -48,7 +48,7 @@ export function handleReadIndexRequest(state: RaftState, leader: Leader, message
   // The follower was in this term when it sent the request, after its reads arrived, so the request counts as
   // its acknowledgement. If that completes a quorum, no round is needed.
   const isQuorum = confirmedRound(state, leader, message.from) === Infinity;
-  if (isQuorum && hasCommittedInTerm(state)) answer(state, request, state.commitIndex);
+  if (isQuorum && hasCommittedInTerm(state)) respond(state, request, state.commitIndex);
   // Above the limit the request is dropped. The follower retries on the next heartbeat.
   else if (leader.reads.count < state.config.readsMax) leader.reads.add(request);
 }
@@ -62,8 +62,8 @@ export function handleReadIndexResult(state: RaftState, message: ReadIndexResult
   const { waitingReads } = role;
   // Ignore an unknown id. It is a duplicate or belongs to an earlier process, so its index may be older than
   // the waiting reads.
-  const answered = waitingReads.indexOf(message.requestId) + 1;
-  for (const requestId of waitingReads.splice(0, answered)) {
+  const confirmedCount = waitingReads.indexOf(message.requestId) + 1;
+  for (const requestId of waitingReads.splice(0, confirmedCount)) {
     state.output.confirmRead({ requestId, readIndex: message.readIndex });
   }
   // The leader has committed through readIndex, so there is no need to wait for a heartbeat.
@@ -71,16 +71,16 @@ export function handleReadIndexResult(state: RaftState, message: ReadIndexResult
 }
 
 /** Resends the latest pending request in case it was lost. Its response covers the earlier ones. */
-export function repeatReadRequest(state: RaftState, follower: Follower): void {
+export function resendReadRequest(state: RaftState, follower: Follower): void {
   const requestId = follower.waitingReads.at(-1);
-  if (requestId !== undefined) askLeader(state, follower, requestId);
+  if (requestId !== undefined) sendReadRequest(state, follower, requestId);
 }
 
 /** Confirms the reads whose round a quorum has acknowledged. */
 export function confirmRounds(state: RaftState, leader: Leader): void {
   leader.reads.release(
     (from) => confirmedRound(state, leader, from),
-    (request, index) => answer(state, request, index),
+    (request, index) => respond(state, request, index),
   );
 }
 
@@ -88,18 +88,18 @@ export function confirmRounds(state: RaftState, leader: Leader): void {
  * The fewest peers that form a quorum with this leader, preferring the latest acknowledged round and then the
  * lowest round-trip time.
  */
-export function promptestQuorum({ configuration, nodeId }: RaftState, leader: Leader): Progress[] {
+export function fastestQuorum({ configuration, nodeId }: RaftState, leader: Leader): Progress[] {
   const chosen: Progress[] = [];
   const confirms = (node: NodeId) =>
     Number(node === nodeId || chosen.some((progress) => progress.peer === node));
-  for (const progress of [...leader.progress.values()].sort(byPromptness)) {
+  for (const progress of [...leader.progress.values()].sort(byResponsiveness)) {
     if (quorumValue(configuration, confirms) === 1) break;
     if (isVoter(configuration, progress.peer)) chosen.push(progress);
   }
   return chosen;
 }
 
-function byPromptness(a: Progress, b: Progress): number {
+function byResponsiveness(a: Progress, b: Progress): number {
   if (a.acknowledgedRound !== b.acknowledgedRound) return b.acknowledgedRound - a.acknowledgedRound;
   return (a.roundTrip.smoothedMs ?? 0) - (b.roundTrip.smoothedMs ?? 0);
 }
@@ -112,7 +112,7 @@ function confirmedRound(state: RaftState, leader: Leader, from: NodeId): number 
   });
 }
 
-function answer(state: RaftState, request: ReadRequest, index: LogIndex): void {
+function respond(state: RaftState, request: ReadRequest, index: LogIndex): void {
   if (request.from === state.nodeId) {
     state.output.confirmRead({ requestId: request.requestId, readIndex: index });
     return;
@@ -127,7 +127,7 @@ function answer(state: RaftState, request: ReadRequest, index: LogIndex): void {
   });
 }
 
-function askLeader(state: RaftState, follower: Follower, requestId: number): void {
+function sendReadRequest(state: RaftState, follower: Follower, requestId: number): void {
   if (follower.leaderId === undefined) return;
   sendResult(state, {
     kind: 'readIndex',

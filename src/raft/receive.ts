@@ -3,18 +3,18 @@
 
 import { assertNever } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
-import { termMax } from '../base/terms.js';
-import { handleAppendEntries, refuseOldLeader } from './append-entries.js';
-import { handleHistoryDiffers } from './contradictions.js';
+import { termMax } from '../base/term-limit.js';
+import { handleAppendEntries, rejectStaleAppend } from './append-entries.js';
+import { handleHistoryDiffers } from './divergence.js';
 import {
   handlePreVote,
   handlePreVoteResult,
   handleRequestVote,
   handleRequestVoteResult,
   isDisruptive,
-  refuseOldVoteRequest,
+  rejectStaleVoteRequest,
 } from './election.js';
-import { handleHeartbeat, handleHeartbeatResult, refuseOldHeartbeat } from './heartbeat.js';
+import { handleHeartbeat, handleHeartbeatResult, rejectStaleHeartbeat } from './heartbeat.js';
 import type { AppendEntries, Heartbeat, Message } from './messages.js';
 import { isMember, isVoter } from './quorum.js';
 import { handleReadIndexRequest, handleReadIndexResult } from './reads.js';
@@ -30,7 +30,7 @@ import type { NodeId } from './types.js';
  */
 export function receive(state: RaftState, message: Message): void {
   checkMessage(state, message);
-  if (!maySpeak(state, message)) return;
+  if (!isAcceptedSender(state, message)) return;
   if (message.kind === 'preVote') {
     handlePreVote(state, message);
     return;
@@ -46,7 +46,7 @@ export function receive(state: RaftState, message: Message): void {
     // (Figure 2).
     becomeFollower(state, message.term, undefined);
   }
-  if (message.term < state.currentTerm) receiveOld(state, message);
+  if (message.term < state.currentTerm) receiveStale(state, message);
   else receiveCurrent(state, message);
 }
 
@@ -54,16 +54,16 @@ export function receive(state: RaftState, message: Message): void {
  * "If a server receives a request with a stale term number, it rejects the request" (§3.3); stale results are
  * dropped.
  */
-function receiveOld(state: RaftState, message: Message): void {
+function receiveStale(state: RaftState, message: Message): void {
   switch (message.kind) {
     case 'requestVote':
-      refuseOldVoteRequest(state, message.from);
+      rejectStaleVoteRequest(state, message.from);
       return;
     case 'appendEntries':
-      refuseOldLeader(state, message.from);
+      rejectStaleAppend(state, message.from);
       return;
     case 'heartbeat':
-      refuseOldHeartbeat(state, message.from);
+      rejectStaleHeartbeat(state, message.from);
       return;
     case 'preVoteResult':
       // A rejection counts even if it comes from a member with a lower term.
@@ -130,7 +130,7 @@ function receiveAsLeader(
   const progress = leader.progress.get(message.from);
   if (progress === undefined) return;
   progress.heardMs = state.now;
-  progress.hasAnswered = true;
+  progress.hasResponded = true;
   switch (message.kind) {
     case 'appendEntriesResult':
       handleAppendEntriesResult(state, leader, progress, message);
@@ -153,7 +153,7 @@ function receiveAsLeader(
  * §4.2.2). The caller filters out nodes known to be removed. Votes count only from voters, and responses only
  * from peers that this leader tracks.
  */
-function maySpeak(state: RaftState, message: Message): boolean {
+function isAcceptedSender(state: RaftState, message: Message): boolean {
   switch (message.kind) {
     case 'appendEntries':
     case 'heartbeat':

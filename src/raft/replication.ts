@@ -4,7 +4,7 @@
 // §3.6.2, §10.2; Figure 2 "Leaders".
 
 import { assert } from '../base/assert.js';
-import { tellMember } from './contradictions.js';
+import { reportDivergence } from './divergence.js';
 import type { Proposal, ProposalResult } from './io.js';
 import type { AppendEntriesResult } from './messages.js';
 import type { Progress } from './progress.js';
@@ -68,7 +68,7 @@ export function handleAppendEntriesResult(
   if (message.success && message.matchIndex > state.log.lastIndex) {
     // A follower acknowledges entries that were never sent only if it has them committed. That is a
     // divergence, and the acknowledgement is ignored.
-    tellMember(state, message.from, message.matchIndex, undefined);
+    reportDivergence(state, message.from, message.matchIndex, undefined);
     return;
   }
   if (message.success) {
@@ -91,8 +91,8 @@ function handleRejection(
   message: AppendEntriesResult,
 ): void {
   const agreeIndex = state.log.lastIndexAtOrBelow(message.hintIndex, message.hintTerm);
-  const isNews = progress.rejected(message.matchIndex, agreeIndex);
-  if (isNews && progress.mode === 'snapshot') requestSnapshot(state, leader, progress.peer);
+  const isNew = progress.rejected(message.matchIndex, agreeIndex);
+  if (isNew && progress.mode === 'snapshot') requestSnapshot(state, leader, progress.peer);
 }
 
 /**
@@ -115,7 +115,7 @@ export function advanceCommitIndex(state: RaftState, leader: Leader): void {
 }
 
 /** Detects lost messages by sending an empty AppendEntries that follows everything pipelined so far. */
-export function askForLost(state: RaftState, progress: Progress): void {
+export function probeForLoss(state: RaftState, progress: Progress): void {
   transmit(state, progress, []);
 }
 
@@ -174,8 +174,8 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
     requestEntries(state, progress);
     return false;
   }
-  const room = isProbe ? config.appendBytesMax : config.inFlightBytesMax - progress.inFlight.bytes;
-  const bytesMax = Math.min(config.appendBytesMax, room);
+  const availableBytes = isProbe ? config.appendBytesMax : config.inFlightBytesMax - progress.inFlight.bytes;
+  const bytesMax = Math.min(config.appendBytesMax, availableBytes);
   const entries = log.slice(firstIndex, log.lastIndex, { entriesMax: config.appendEntriesMax, bytesMax });
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;

@@ -20,7 +20,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   // win.
   const keepsDeadline = role.name !== 'leader' && leaderId === undefined;
   leaveRole(state);
-  if (leaderId !== undefined) state.refusals.forget();
+  if (leaderId !== undefined) state.voteRejections.forget();
   if (leaderId !== undefined) state.yieldsUntilMs = undefined;
   if (term > state.currentTerm) {
     state.currentTerm = term;
@@ -71,7 +71,7 @@ export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): 
   const candidate: Candidate = {
     name: 'candidate',
     votes: new Map(),
-    voteSequence: state.units.nextSequence,
+    voteSequence: state.persistQueue.nextSequence,
     leadershipTransfer,
     electionDeadlineMs: newElectionDeadlineMs(state),
   };
@@ -84,7 +84,7 @@ export function becomeLeader(state: RaftState): Leader {
   assert(state.role.name === 'candidate', 'only a candidate becomes leader');
   assert(state.votedFor === state.nodeId, 'a leader voted for itself');
   leaveRole(state);
-  state.refusals.forget();
+  state.voteRejections.forget();
   const progress = new Map<NodeId, Progress>();
   for (const peer of peersOf(state.configuration, state.nodeId)) {
     // Peers count as active from now, which gives a new leader one full check-quorum period.
@@ -97,11 +97,11 @@ export function becomeLeader(state: RaftState): Leader {
     round: 0,
     nextHeartbeatMs: state.now + state.config.heartbeatIntervalMs,
     commitNoticeMs: Infinity,
-    askRestMs: Infinity,
+    widenRoundMs: Infinity,
     reads: new ReadRounds(),
     uncommitted: new ByteWindow(),
     transfer: undefined,
-    hasHandedOver: false,
+    hasStartedTransfer: false,
   };
   state.role = leader;
   return leader;
@@ -130,7 +130,7 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
  * acknowledged, and as leader it would overwrite them on the others.
  */
 export function canCampaign(state: RaftState): boolean {
-  return state.configurations.mayVoteYet(state.nodeId) && !state.isCatchingUp;
+  return state.configurations.isVoterInAny(state.nodeId) && !state.isCatchingUp;
 }
 
 /**
@@ -151,8 +151,8 @@ export function newElectionDeadlineMs(state: RaftState): number {
  * Extra time for an election if all disks are as slow as this one: one sync for the vote, and one that may be
  * queued ahead of it. The sync time is capped at `diskHungMs`.
  */
-export function disksTakeMs(state: RaftState): number {
-  return 2 * Math.min(state.units.slowestSync.recentMs(state.now), state.config.diskHungMs);
+export function diskAllowanceMs(state: RaftState): number {
+  return 2 * Math.min(state.persistQueue.slowestSync.recentMs(state.now), state.config.diskHungMs);
 }
 
 function leaveRole(state: RaftState): void {

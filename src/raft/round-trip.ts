@@ -19,7 +19,7 @@ export class RoundTrip {
   }
 
   /** Records a heartbeat response. Round 0 is ignored. */
-  answered(round: number, nowMs: number): void {
+  responded(round: number, nowMs: number): void {
     if (this.round === 0 || round < this.round) return;
     // A response to a later round means that the timed heartbeat was lost, so there is no sample.
     if (round === this.round) {

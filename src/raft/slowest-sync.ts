@@ -10,17 +10,17 @@ export class SlowestSync {
 
   /** Records a write that took `tookMs` and became durable at `nowMs`. */
   note(nowMs: number, tookMs: number): void {
-    this.turn(nowMs);
+    this.rotate(nowMs);
     this.current = Math.max(this.current, tookMs);
   }
 
   /** The slowest write of the last 5 to 10 s; 0 if there was none. */
   recentMs(nowMs: number): number {
-    this.turn(nowMs);
+    this.rotate(nowMs);
     return Math.max(this.current, this.previous);
   }
 
-  private turn(nowMs: number): void {
+  private rotate(nowMs: number): void {
     const ageMs = nowMs - this.bucketBeginMs;
     if (ageMs < bucketMs) return;
     this.previous = ageMs < 2 * bucketMs ? this.current : 0;

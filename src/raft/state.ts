@@ -10,10 +10,10 @@ import type { Configurations } from './configurations.js';
 import type { Log } from './log.js';
 import type { OutputCollector } from './output.js';
 import type { Progress } from './progress.js';
-import type { Refusals } from './refusals.js';
+import type { VoteRejections } from './vote-rejections.js';
 import type { ReadRounds } from './read-rounds.js';
 import type { Configuration, LogIndex, NodeId, Term } from './types.js';
-import type { UnitQueue } from './unit-queue.js';
+import type { PersistQueue } from './persist-queue.js';
 
 export interface RaftState {
   readonly nodeId: NodeId;
@@ -26,7 +26,7 @@ export interface RaftState {
   readonly readConfiguration: (payload: Uint8Array) => Configuration;
   readonly prng: Prng;
   readonly log: Log;
-  readonly units: UnitQueue;
+  readonly persistQueue: PersistQueue;
   readonly apply: ApplyQueue;
   readonly output: OutputCollector;
   /**
@@ -35,7 +35,7 @@ export interface RaftState {
    */
   readonly peerReads: Set<NodeId>;
   /** The voters' responses since the last known leader. */
-  readonly refusals: Refusals;
+  readonly voteRejections: VoteRejections;
   /** The time of the input that is being processed, ms. Never goes back. */
   now: number;
   /** "latest term server has seen (initialized to 0 on first boot, increases monotonically)". */
@@ -61,7 +61,7 @@ export interface RaftState {
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */
   commitIndex: LogIndex;
   /** The commit index in the last HardState that was output. At most commitIndex. */
-  commitIndexPutOut: LogIndex;
+  lastOutputCommitIndex: LogIndex;
   role: Role;
 }
 
@@ -123,14 +123,14 @@ export interface Leader {
   /** When to send a commit index that no AppendEntries has carried; Infinity if none is pending. */
   commitNoticeMs: number;
   /** When to extend the current read round to the remaining peers; Infinity if that is not scheduled. */
-  askRestMs: number;
+  widenRoundMs: number;
   readonly reads: ReadRounds;
   /** Proposals of this leader that are not committed. */
   readonly uncommitted: ByteWindow;
   /** The leadership transfer in progress. Proposals are rejected meanwhile (§3.10). */
   transfer: Transfer | undefined;
   /** Whether a transfer was ever started in this term, even one that failed. */
-  hasHandedOver: boolean;
+  hasStartedTransfer: boolean;
 }
 
 export interface Removed {

@@ -9,7 +9,7 @@ import { campaign, isDiskIdle } from './election.js';
 import type { TimeoutNow } from './messages.js';
 import type { Progress } from './progress.js';
 import { isVoter } from './quorum.js';
-import { canCampaign, disksTakeMs } from './roles.js';
+import { canCampaign, diskAllowanceMs } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogIndex, NodeId } from './types.js';
 
@@ -23,16 +23,16 @@ const silentHeartbeats = 3;
 export function startTransfer(state: RaftState, to: NodeId | undefined): void {
   const { role: leader } = state;
   if (leader.name !== 'leader') return;
-  const target = to ?? furthestVoter(state, leader);
+  const target = to ?? bestTransferTarget(state, leader);
   if (target === undefined || !isVoter(state.configuration, target)) return;
   // A peer that needs a snapshot cannot catch up in time.
   const progress = leader.progress.get(target);
   if (progress === undefined || progress.mode === 'snapshot') return;
   if (leader.transfer?.target === target) return;
   // The election waits for the target's and the voters' disks, which may be as slow as this one.
-  const deadlineMs = state.now + state.config.electionTimeoutMsMax + disksTakeMs(state);
+  const deadlineMs = state.now + state.config.electionTimeoutMsMax + diskAllowanceMs(state);
   leader.transfer = { target, deadlineMs };
-  leader.hasHandedOver = true;
+  leader.hasStartedTransfer = true;
   continueTransfer(state, leader);
 }
 
@@ -80,7 +80,7 @@ export function notePeerApplied({ role }: RaftState, peer: NodeId, index: LogInd
   if (progress !== undefined) progress.appliedIndex = Math.max(progress.appliedIndex, index);
 }
 
-function furthestVoter(state: RaftState, leader: Leader): NodeId | undefined {
+function bestTransferTarget(state: RaftState, leader: Leader): NodeId | undefined {
   const sinceMs = state.now - silentHeartbeats * state.config.heartbeatIntervalMs;
   const compare = (one: Progress, other: Progress): number =>
     Number(one.heardMs >= sinceMs) - Number(other.heardMs >= sinceMs) ||

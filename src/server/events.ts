@@ -1,13 +1,13 @@
 // The events that a node reports to operators, metrics, the simulator and chaos runs. Log lines, counters,
 // coverage points and planned crashes all derive from these events, never from one another, and listeners
-// never affect the node's behaviour. The log messages are in operate/event-lines.ts.
+// never affect the node's behaviour. The log messages are in observability/log-messages.ts.
 
 import type { LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
-import type { Contradiction } from '../raft/io.js';
+import type { LogDivergence } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
 import type { HashDifference } from './replica/hash-comparison.js';
 import type { StorageEvent } from '../storage/events.js';
-import type { Damage, Noted } from '../storage/folder/damage.js';
+import type { Corruption, CorruptionMarker } from '../storage/data-dir/corruption-marker.js';
 import type { TransportEvent } from '../transport/events.js';
 
 /** Background verification of the stored data. */
@@ -56,7 +56,7 @@ type ProcessEvent =
   | { readonly kind: 'logLinesLost'; readonly lines: number };
 
 /** Cluster bootstrap. */
-type FormingEvent =
+type BootstrapEvent =
   | { readonly kind: 'formingWaits'; readonly missing: readonly NodeId[] }
   /** A replica started: after bootstrap, after a restart, or on a new store and log. */
   | { readonly kind: 'replicaStarted'; readonly clusterId: string }
@@ -98,19 +98,19 @@ type FileEvent =
 /** Alarms about members whose data has diverged. */
 type DivergenceEvent =
   /** A member's committed entry is missing from its leader's log. Both report it, and the member stops. */
-  | { readonly kind: 'historiesDiffer'; readonly contradiction: Contradiction }
+  | { readonly kind: 'historiesDiffer'; readonly contradiction: LogDivergence }
   /** Members have different state hashes after the same entry. Reported by each member that compared them. */
   | { readonly kind: 'stateHashesDiffer'; readonly difference: HashDifference }
   | { readonly kind: 'stateHashesAgree'; readonly index: LogIndex };
 
 /** Disk corruption and its repair. */
-type DamageEvent =
-  | { readonly kind: 'damageNoted'; readonly damage: Noted }
-  | { readonly kind: 'damageNotNoted'; readonly damage: Noted; readonly error: string }
+type CorruptionEvent =
+  | { readonly kind: 'damageNoted'; readonly damage: CorruptionMarker }
+  | { readonly kind: 'damageNotNoted'; readonly damage: CorruptionMarker; readonly error: string }
   /** At startup the member found its log or store corrupt, and waits for its peers. */
   | {
       readonly kind: 'damageFound';
-      readonly damage: Damage;
+      readonly damage: Corruption;
       /** The store is intact. */
       readonly keepsStore: boolean;
       readonly missing: readonly NodeId[];
@@ -119,7 +119,7 @@ type DamageEvent =
   /** All members have responded, and too many have lost their data. */
   | { readonly kind: 'repairImpossible'; readonly damaged: readonly NodeId[] }
   /** All required members have responded, so the corrupt data is now replaced. */
-  | { readonly kind: 'repairBegins'; readonly what: Damage['what']; readonly term: Term }
+  | { readonly kind: 'repairBegins'; readonly what: Corruption['what']; readonly term: Term }
   | { readonly kind: 'storeRebuildStarted'; readonly store: string; readonly bytes: number }
   | { readonly kind: 'storeRebuilt'; readonly store: string; readonly tookMs: Millis }
   | { readonly kind: 'repairHasNoRoom'; readonly error: string; readonly againMs: Millis }
@@ -302,9 +302,9 @@ export interface StagingFailure {
 export type NodeEvent =
   | ScrubEvent
   | ProcessEvent
-  | FormingEvent
+  | BootstrapEvent
   | FileEvent
-  | DamageEvent
+  | CorruptionEvent
   | DivergenceEvent
   | LeadershipEvent
   | SlownessEvent

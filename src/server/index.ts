@@ -4,5 +4,5 @@ export { loadClusterFile, parseClusterConfig, type ClusterConfig } from './confi
 export type { ClusterOptions, NodeOptions } from './config/cluster-options.js';
 export { defaultNodeConfig, type NodeConfig } from './config/node-config.js';
 export { startServer, type RunningServer, type ServerOptions } from './server.js';
-export type { LogLevel } from './operate/logger.js';
+export type { LogLevel } from './observability/logger.js';
 export { KvorumError, errorCodes, type ErrorCode, type Outcome } from '../base/errors.js';

@@ -4,7 +4,7 @@
 
 import type { NetworkHandler, NodeId } from '../base/env.js';
 import { assertNever } from '../base/assert.js';
-import type { Durations } from '../base/durations.js';
+import type { DurationHistogram } from '../base/histogram.js';
 import { KvorumError } from '../base/errors.js';
 import type { Software } from '../kv/format-level.js';
 import type { StateMachine } from '../kv/state-machine.js';
@@ -13,28 +13,28 @@ import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
 import { isNoSpace } from '../storage/disk/no-space.js';
 import type { Wal } from '../storage/wal/wal.js';
-import type { Member, ServerHello } from '../wire/clients/answers.js';
+import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
-import { EventCounts } from './operate/event-counts.js';
+import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
-import { Clients } from './front/clients.js';
-import { Dispatcher } from './front/dispatcher.js';
-import { LocalCallers } from './front/local-callers.js';
-import type { StreamTopics } from './front/streams.js';
-import { containDisk, containNetwork, containStores, containTimers } from './containment.js';
+import { Clients } from './api/websocket.js';
+import { Dispatcher } from './api/dispatcher.js';
+import { LocalCallers } from './api/local-callers.js';
+import type { StreamTopics } from './api/streams.js';
+import { containDisk, containNetwork, containStores, containTimers } from './error-boundary.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
-import { Life } from './life/life.js';
-import { storeOf } from './life/standing.js';
+import { Lifecycle } from './lifecycle/lifecycle.js';
+import { storeOf } from './lifecycle/state.js';
 import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { Dialing } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
-import type { Verdict } from './replica/readiness.js';
+import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { Services } from './services.js';
-import { figuresOf, type SnapshotFigures } from './snapshots/figures.js';
+import { snapshotStatsOf, type SnapshotStats } from './snapshots/stats.js';
 
 export interface NodeOptions {
   readonly env: ServerEnv;
@@ -77,7 +77,7 @@ export interface NodeGauges {
 }
 
 /** The memory budget, and the limit and usage of each part. */
-export interface MemoryFigures {
+export interface MemoryStats {
   readonly budgetBytes: number;
   readonly bytesMax: Readonly<Record<MemoryPart, number>>;
   readonly usedBytes: Readonly<Record<MemoryPart, number>>;
@@ -96,7 +96,7 @@ export class ServerNode {
   private readonly dispatcher: Dispatcher;
   private readonly clients: Clients;
   private readonly localCallers: LocalCallers;
-  private readonly life: Life;
+  private readonly lifecycle: Lifecycle;
   /** The services of the current replica. */
   private services: Services | undefined;
   private phase: Phase = 'started';
@@ -137,7 +137,7 @@ export class ServerNode {
     });
     this.peers = this.createPeers(wake);
     this.dialing = new Dialing(network, timers, view, this.peers);
-    this.life = new Life({
+    this.lifecycle = new Lifecycle({
       env: this.env,
       stores: containStores(options.stores, contain),
       nodeId,
@@ -150,7 +150,7 @@ export class ServerNode {
       trouble: options.trouble ?? ((): string => ''),
       clients: {
         notifyLeader: (notice) => this.clients.notifyLeader(notice),
-        greetAgain: () => this.clients.greetAgain(),
+        resendHello: () => this.clients.resendHello(),
         closeAll: (reason) => this.closeCallers(reason),
       },
       peers: this.peers,
@@ -166,17 +166,17 @@ export class ServerNode {
 
   /** `undefined` while the store is being opened or is corrupt. Each generation has its own. */
   get stateMachine(): StateMachine | undefined {
-    return storeOf(this.life.standing)?.stateMachine;
+    return storeOf(this.lifecycle.standing)?.stateMachine;
   }
 
   /** The store in use. */
   get storeName(): string {
-    return this.life.standing.current.store;
+    return this.lifecycle.standing.current.store;
   }
 
   /** How many times a snapshot or a repair has replaced the store and log in this process. */
   get generation(): number {
-    return this.life.generation;
+    return this.lifecycle.generation;
   }
 
   /** The consensus core, for checkers and metrics; `undefined` until the node is part of a cluster. */
@@ -193,24 +193,24 @@ export class ServerNode {
    * Checks whether this node can serve a linearizable read now. Calls `verdict` within an election timeout,
    * with `undefined` or the reason why not.
    */
-  readiness(verdict: Verdict): void {
+  readiness(verdict: ReadinessCallback): void {
     const { replica } = this;
     if (this.phase !== 'started') verdict('the node is stopping');
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
-    else replica.readiness.ask(verdict);
+    else replica.readiness.check(verdict);
   }
 
   /** Queue sizes and connection counts for metrics. */
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };
     const { writes, writeBytes, reads } = this.services?.pendingRequests ?? none;
-    const { dialed, accepted, waitingBytes: peerBytes } = this.peers.figures;
+    const { dialed, accepted, waitingBytes: peerBytes } = this.peers.stats;
     return {
       connections: { client: this.clients.count, peerDialed: dialed, peerAccepted: accepted },
       pendingWrites: writes,
       pendingReads: reads,
       leaseReads: this.leaseReads,
-      watches: this.services?.watches.figures ?? { live: 0, behind: 0 },
+      watches: this.services?.watches.stats ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
     };
   }
@@ -220,7 +220,7 @@ export class ServerNode {
     return this.services?.health;
   }
 
-  get memoryFigures(): MemoryFigures {
+  get memoryFigures(): MemoryStats {
     const { config } = this.options;
     const ofState = this.stateMachine?.memoryBytes ?? { keys: 0, groups: 0 };
     return {
@@ -236,22 +236,22 @@ export class ServerNode {
   }
 
   /** Sync durations since the log was opened; `undefined` while there is no log. */
-  get syncTimes(): Durations | undefined {
-    return this.life.running?.wal.stats.syncTimes;
+  get syncTimes(): DurationHistogram | undefined {
+    return this.lifecycle.running?.wal.stats.syncTimes;
   }
 
   /** The log in use; `undefined` while the node is not a running member, or is replacing it. */
   get openLog(): Pick<Wal, 'readEntries'> | undefined {
-    const { running } = this.life;
+    const { running } = this.lifecycle;
     return this.phase === 'started' && running?.isInstalling === false ? running.wal : undefined;
   }
 
-  get snapshotFigures(): SnapshotFigures {
-    return figuresOf(this.life.running);
+  get snapshotFigures(): SnapshotStats {
+    return snapshotStatsOf(this.lifecycle.running);
   }
 
   private get replica(): Replica | undefined {
-    return this.life.running?.replica;
+    return this.lifecycle.running?.replica;
   }
 
   /** Requests and streams from within this process. They end with `UNAVAILABLE` while no replica runs. */
@@ -268,7 +268,7 @@ export class ServerNode {
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */
   start(): void {
     this.env.timers.defer(() => {
-      if (this.phase === 'started') this.life.open(() => this.dialing.update());
+      if (this.phase === 'started') this.lifecycle.open(() => this.dialing.update());
     });
   }
 
@@ -283,10 +283,10 @@ export class ServerNode {
     this.afterStop.push(done);
     if (this.phase === 'stopping') return;
     this.phase = 'stopping';
-    this.life.settle(() => {
+    this.lifecycle.settle(() => {
       const { replica } = this;
       if (replica === undefined) this.closeAll();
-      else replica.handOver(() => this.closeAll());
+      else replica.transferLeadership(() => this.closeAll());
     });
   }
 
@@ -302,14 +302,14 @@ export class ServerNode {
   }
 
   status(): NodeStatus {
-    return this.life.status();
+    return this.lifecycle.status();
   }
 
   private closeAll(): void {
     this.flush();
     this.closeCallers('the node is stopping');
-    const close = (): void => this.life.close((error) => this.end(error));
-    const { running } = this.life;
+    const close = (): void => this.lifecycle.close((error) => this.end(error));
+    const { running } = this.lifecycle;
     if (running === undefined) close();
     else running.installer.receiver.close(close);
   }
@@ -320,9 +320,9 @@ export class ServerNode {
   }
 
   private membersChanged(): void {
-    if (this.phase !== 'started' || this.life.standing.kind === 'opening') return;
+    if (this.phase !== 'started' || this.lifecycle.standing.kind === 'opening') return;
     this.dialing.update();
-    this.peers.tellNewcomers();
+    this.peers.sendBootstrapToEmptyPeers();
   }
 
   /**
@@ -331,7 +331,7 @@ export class ServerNode {
    */
   private receive(message: Message): void {
     // The old log would reject the entries, and the leader would send the same snapshot again.
-    const { running } = this.life;
+    const { running } = this.lifecycle;
     if (running?.isInstalling === true && message.kind === 'appendEntries') return;
     try {
       running?.replica.receive(message);
@@ -342,7 +342,7 @@ export class ServerNode {
   }
 
   private receiveSnapshot(peer: NodeId, frame: SnapshotFrame): void {
-    const { running } = this.life;
+    const { running } = this.lifecycle;
     switch (frame.kind) {
       case 'snapshotCursor':
       case 'snapshotResult':
@@ -358,16 +358,16 @@ export class ServerNode {
   }
 
   private peerDown(peer: NodeId): void {
-    const { running } = this.life;
+    const { running } = this.lifecycle;
     running?.installer.receiver.linkDown(peer);
     running?.replica.peerDown(peer);
   }
 
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   private serverHello(): ServerHello | string {
-    const hello = this.phase === 'started' ? this.life.serverHello() : undefined;
+    const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
     if (hello !== undefined) return hello;
-    const isForming = this.life.standing.kind === 'forming';
+    const isForming = this.lifecycle.standing.kind === 'forming';
     return isForming
       ? 'this node is waiting for the other members to bootstrap the cluster'
       : 'this node is starting and cannot serve requests yet';
@@ -399,21 +399,22 @@ export class ServerNode {
       timers,
       entropy,
       certifiedCluster: this.options.certifiedCluster,
-      own: () => this.life.own(),
-      judgeHello: (hello) => this.life.judgeHello(hello),
-      judge: (peer) => this.life.judge(peer),
-      heard: (peer, hasLost) => this.life.heard(peer, hasLost),
-      empty: (hello) => this.life.peerEmpty(hello),
-      emptyGone: (peer) => this.life.peerEmptyGone(peer),
-      turnedAway: (refusal) => this.life.turnedAway(refusal),
+      own: () => this.lifecycle.own(),
+      checkHello: (hello) => this.lifecycle.checkHello(hello),
+      checkPeer: (peer) => this.lifecycle.checkPeer(peer),
+      authenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
+      empty: (hello) => this.lifecycle.peerEmpty(hello),
+      emptyGone: (peer) => this.lifecycle.peerEmptyGone(peer),
+      rejected: (refusal) => this.lifecycle.rejected(refusal),
       removed: () => this.fail(removedError(this.options.nodeId)),
-      formation: (peer, frame) => this.life.told(peer, frame),
-      formationFrame: (peer, instanceId, echoes) => this.life.formationFrame(peer, instanceId, echoes),
+      formation: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
+      formationFrame: (peer, instanceId, echoes) =>
+        this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
       up: (peer) => this.replica?.peerUp(peer),
       down: (peer) => this.peerDown(peer),
-      unreached: (peer) => {
-        if (this.options.view.doubt(peer)) this.membersChanged();
+      unreachable: (peer) => {
+        if (this.options.view.markUnreachable(peer)) this.membersChanged();
       },
       message: (message) => this.receive(message),
       snapshot: (peer, frame) => this.receiveSnapshot(peer, frame),
@@ -429,7 +430,7 @@ export class ServerNode {
       onPeerDialed: (link, peer) => this.peers.dialed(link, peer),
       onPeerUnreachable: (peer) => this.replica?.peerDown(peer),
       onPeerAccepted: (link) => {
-        if (this.life.standing.kind === 'opening')
+        if (this.lifecycle.standing.kind === 'opening')
           this.env.network.close(link, 'the node is still opening its data');
         else this.peers.accepted(link);
       },
@@ -453,7 +454,7 @@ export class ServerNode {
   private wake(): void {
     if (this.isFlushScheduled) return;
     this.isFlushScheduled = true;
-    this.env.timers.atTurnEnd(() => {
+    this.env.timers.atTickEnd(() => {
       this.isFlushScheduled = false;
       this.flush();
     });
@@ -481,7 +482,7 @@ export class ServerNode {
     const code = KvorumError.is(error) ? error.code : 'INTERNAL';
     const { message, stack = '' } = error;
     this.env.report({ kind: 'nodeFailed', code, message, stack, isOutOfSpace: isNoSpace(error) });
-    this.life.noteDamage(error);
+    this.lifecycle.markCorruption(error);
     this.replica?.halt();
     this.closeCallers('the node stopped after an error');
     this.end(error);

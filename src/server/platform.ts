@@ -15,13 +15,13 @@ export const systemClock: Clock = {
  */
 const atEnd: (() => void)[] = [];
 
-function endTurn(): void {
+function endTick(): void {
   let at = 0;
   try {
     while (at < atEnd.length) (atEnd[at++] as () => void)();
   } finally {
     atEnd.splice(0, at);
-    if (atEnd.length > 0) setImmediate(endTurn);
+    if (atEnd.length > 0) setImmediate(endTick);
   }
 }
 
@@ -31,8 +31,8 @@ export const systemTimers: NodeTimers = {
   clear: (handle) => clearTimeout(handle as NodeJS.Timeout),
   // The check phase follows the poll phase, so pending socket data has been read by then.
   defer: (callback) => void setImmediate(callback),
-  atTurnEnd: (callback) => {
-    if (atEnd.push(callback) === 1) setImmediate(endTurn);
+  atTickEnd: (callback) => {
+    if (atEnd.push(callback) === 1) setImmediate(endTick);
   },
 };
 

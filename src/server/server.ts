@@ -6,39 +6,39 @@ import type { Disk, Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { thisSoftware } from '../kv/format-level.js';
 import { refuseLegacyDirectory } from '../legacy/directory.js';
-import { lockDataFolder, type FolderLock } from '../storage/folder/folder-lock.js';
-import { makePrivateFolder } from '../storage/folder/modes.js';
-import { LevelStores } from '../storage/level/stores.js';
+import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
+import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
+import { LevelStores } from '../storage/leveldb/stores.js';
 import { Descriptors, spareDescriptors } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { withSyncNotes } from '../storage/disk/sync-notes.js';
 import type { TransportLimits } from '../transport/limits.js';
-import type { Member } from '../wire/clients/answers.js';
+import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
-import { addressFault } from './config/address.js';
+import { addressProblem } from './config/address.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
-import { Entrance, loadTls, type EntranceOptions, type LoadedTls } from './entrance.js';
+import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
 import type { NodeEvent } from './events.js';
-import { EventCounts } from './operate/event-counts.js';
+import { EventCounts } from './observability/event-counts.js';
 import { ClusterView } from './cluster/cluster-view.js';
-import { joinCluster, readOwnFolder, type JoinOptions } from './life/own-folder.js';
-import { AnonymousLeases } from './operate/anonymous-leases.js';
-import { createRoutes } from './operate/http.js';
-import type { LogLevel } from './operate/logger.js';
-import { Metrics } from './operate/metrics.js';
-import { NodeLog } from './operate/node-log.js';
+import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
+import { AnonymousLeases } from './observability/anonymous-leases.js';
+import { createRoutes } from './observability/http.js';
+import type { LogLevel } from './observability/logger.js';
+import { Metrics } from './observability/metrics.js';
+import { NodeLog } from './observability/node-log.js';
 import { ServerNode } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { nodeScrubber } from './scrub/node-scrubber.js';
 import type { Scrubber } from './scrub/scrubber.js';
-import { planDescriptors, type DescriptorPlan } from './space/descriptor-plan.js';
-import { openFilesOfProcess } from './space/open-files.js';
+import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
+import { openFilesOfProcess } from './resources/open-files.js';
 import { packageVersion } from './version.js';
 
 /** Options of `startServer`. */
@@ -142,8 +142,8 @@ export async function startServer(given: ServerOptions): Promise<RunningServer> 
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   try {
     const plan = planOf(options.cluster, log.report);
-    makePrivateFolder(options.dataDirectory, log.report);
-    return await startInFolder(options, { address, reached, tls }, plan, log);
+    makePrivateDirectory(options.dataDirectory, log.report);
+    return await startInDirectory(options, { address, reached, tls }, plan, log);
   } catch (error) {
     await log.end();
     throw error;
@@ -166,16 +166,16 @@ function planOf({ members, node }: ClusterConfig, report: Report<NodeEvent>): De
 }
 
 /** The node's addresses and TLS policy. */
-interface Place {
+interface Endpoint {
   /** The advertised address. */
   readonly address: string;
-  readonly reached: EntranceOptions;
+  readonly reached: ListenerOptions;
   readonly tls: LoadedTls | undefined;
 }
 
-async function startInFolder(
+async function startInDirectory(
   options: ResolvedOptions,
-  { address, reached, tls }: Place,
+  { address, reached, tls }: Endpoint,
   plan: DescriptorPlan,
   log: NodeLog,
 ): Promise<RunningServer> {
@@ -185,40 +185,40 @@ async function startInFolder(
   const events = new EventCounts();
   const report = countedReport(events, log);
   let shed = (): void => undefined;
-  const folder = await openFolder(dataDirectory, plan, report, () => shed());
-  const memberId = await memberIdIn(folder, options, address, report);
+  const directory = await openDataDir(dataDirectory, plan, report, () => shed());
+  const memberId = await memberIdIn(directory, options, address, report);
   const view = new ClusterView(memberId, members, nodeId);
   const limits = transportLimits(plan, config);
-  const entrance = new Entrance(reached, tls, { limits, report, routes: () => routes });
-  const { network } = entrance;
+  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes });
+  const { network } = listeners;
   shed = () => network.shed();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
   const scrubber = nodeScrubber(() => node, dataDirectory, config, report);
   const node: ServerNode = new ServerNode({
-    env: { ...systemEnv, disk: wrappedDisk(folder.disk, options), network, report: log.report },
+    env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: log.report },
     events,
     clusterName: options.cluster.name,
     certifiedCluster: options.cluster.tls?.cluster,
-    trouble: () => entrance.trouble,
+    trouble: () => listeners.trouble,
     software: thisSoftware,
     nodeId: memberId,
     name: nodeId,
     view,
     config,
-    stores: folder.stores,
+    stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
     version: packageVersion,
     pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
-  const metrics = metricsOf(node, entrance, log, scrubber);
+  const metrics = metricsOf(node, listeners, log, scrubber);
   const routes = createRoutes(node, metrics);
-  const leases = anonymousLeasesOf(reached, folder, node, report);
+  const leases = anonymousLeasesOf(reached, directory, node, report);
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, leases, scrubber], entrance, folder, report);
+    closeAll([metrics, leases, scrubber], listeners, directory, report);
   network.setHandler(node.handler);
-  await entrance.listen().catch((error: unknown) => endEarly(error, close, report));
+  await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
   node.start();
   scrubber.start();
   const stopped = ended.then((error) => afterClose(error, close, log));
@@ -234,9 +234,9 @@ async function startInFolder(
     status: () => node.status(),
     snapshotBytes: () => node.snapshotFigures.bytesReceived,
     reload: (read) => {
-      entrance.certificates?.read();
+      listeners.certificates?.read();
       const cluster = reload({ ...options, listen }, node, read, report);
-      if (cluster?.tls?.clients === 'required') leases.foretell();
+      if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };
 }
@@ -254,7 +254,7 @@ function countedReport(events: EventCounts, log: NodeLog): Report<NodeEvent> {
 }
 
 /** Closes everything after a failed start and rethrows the error. */
-async function endEarly(
+async function abortStart(
   error: unknown,
   close: () => Promise<Error | undefined>,
   report: Report<NodeEvent>,
@@ -264,10 +264,10 @@ async function endEarly(
   throw error;
 }
 
-function metricsOf(node: ServerNode, entrance: Entrance, log: NodeLog, scrubber: Scrubber): Metrics {
+function metricsOf(node: ServerNode, listeners: Listeners, log: NodeLog, scrubber: Scrubber): Metrics {
   return new Metrics({
     node,
-    entrance,
+    entrance: listeners,
     scrubber,
     clock: systemClock,
     timers: systemTimers,
@@ -277,8 +277,8 @@ function metricsOf(node: ServerNode, entrance: Entrance, log: NodeLog, scrubber:
 }
 
 function anonymousLeasesOf(
-  { tls }: EntranceOptions,
-  { disk }: Folder,
+  { tls }: ListenerOptions,
+  { disk }: DataDir,
   node: ServerNode,
   report: Report<NodeEvent>,
 ): AnonymousLeases {
@@ -302,14 +302,14 @@ async function afterClose(
 /** Resolves with the error if closing failed. */
 async function closeAll(
   watching: readonly { stop(): void }[],
-  entrance: Entrance,
-  folder: Folder,
+  listeners: Listeners,
+  directory: DataDir,
   report: Report<NodeEvent>,
 ): Promise<Error | undefined> {
   for (const each of watching) each.stop();
   try {
-    await entrance.close();
-    await giveUpFolder(folder, report);
+    await listeners.close();
+    await closeDataDir(directory, report);
     return undefined;
   } catch (error) {
     return error as Error;
@@ -323,22 +323,22 @@ function transportLimits(plan: DescriptorPlan, { limits }: NodeConfig): Partial<
   return { clientsMax, addressClientsMax, membersMax, strangersMax, bufferedBytesMax };
 }
 
-interface Folder {
-  readonly lock: FolderLock;
+interface DataDir {
+  readonly lock: DirectoryLock;
   readonly disk: NodeDisk;
   readonly stores: LevelStores;
 }
 
 /** `shed` closes connections to free descriptors for files. */
-async function openFolder(
+async function openDataDir(
   dataDirectory: string,
   plan: DescriptorPlan,
   report: Report<NodeEvent>,
   shed: () => void,
-): Promise<Folder> {
+): Promise<DataDir> {
   const descriptors = new Descriptors({ report, spares: spareDescriptors, shed });
   try {
-    const lock = await lockDataFolder(dataDirectory, descriptors);
+    const lock = await lockDataDirectory(dataDirectory, descriptors);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
     const stores = new LevelStores(dataDirectory, { descriptors, filesMax: plan.storeFilesMax });
     return { lock, disk, stores };
@@ -353,31 +353,31 @@ async function openFolder(
  * failure.
  */
 async function memberIdIn(
-  folder: Folder,
+  directory: DataDir,
   { nodeId: name, join, restore: backup, cluster }: ServerOptions,
   address: string,
   report: Report<NodeEvent>,
 ): Promise<string> {
-  const { disk, stores } = folder;
+  const { disk, stores } = directory;
   try {
     if (backup !== undefined) {
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       await restoreNode({ disk, stores, entropy: systemEntropy, nodeId: name, address, others, backup });
     }
     checkNoUnfinishedRestore(disk);
-    if (join !== undefined && readOwnFolder(disk) === undefined) {
+    if (join !== undefined && readLocalMember(disk) === undefined) {
       const own = { address, formatLevelMax: thisSoftware.formatLevelMax };
       await joinCluster({ disk, entropy: systemEntropy, name }, own, join);
     }
-    return readOwnFolder(disk)?.nodeId ?? name;
+    return readLocalMember(disk)?.nodeId ?? name;
   } catch (error) {
-    await giveUpFolder(folder, report);
+    await closeDataDir(directory, report);
     throw error;
   }
 }
 
 /** The lock is released last, when none of this node's I/O can still reach the disk. */
-async function giveUpFolder({ stores, disk, lock }: Folder, report: Report<NodeEvent>): Promise<void> {
+async function closeDataDir({ stores, disk, lock }: DataDir, report: Report<NodeEvent>): Promise<void> {
   const stuck = setTimeout(() => report({ kind: 'diskUnanswered' }), slowDiskMs);
   try {
     await stores.closeAll();
@@ -402,7 +402,7 @@ function findMember({ nodeId, cluster }: ServerOptions): Member {
 }
 
 function listenOf({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
-  const fault = listen === undefined ? undefined : addressFault(listen);
+  const fault = listen === undefined ? undefined : addressProblem(listen);
   if (fault !== undefined) throw new KvorumError('CONFIG', `listen ${fault}, not ${JSON.stringify(listen)}`);
   return listen ?? cluster.listenOf.get(nodeId) ?? address;
 }

@@ -7,11 +7,11 @@ import type { ConfirmedRead } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
 import type { NodeHealth } from '../wire/clients/status.js';
 import { Backups } from './backup/backups.js';
-import type { Proposals } from './front/proposals.js';
-import { RequestService } from './front/request-service.js';
-import type { Requests } from './front/requests.js';
+import type { Proposals } from './api/proposals.js';
+import { RequestService } from './api/request-service.js';
+import type { Requests } from './api/requests.js';
 import { MemberChanges } from './members/member-changes.js';
-import { healthOf } from './operate/health.js';
+import { healthOf } from './observability/health.js';
 import { randomUint32 } from './replica/random.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import { WatchHub } from './watch/hub.js';
@@ -39,7 +39,7 @@ export class Services implements ReplicaServices {
     this.requests = this.api.requests;
     this.ownEntries = this.api.proposals;
     this.watches = createWatches(replica);
-    this.backups = new Backups(replica.context, replica.readPoints, replica.writer, clusterName);
+    this.backups = new Backups(replica.context, replica.readBarrier, replica.writer, clusterName);
   }
 
   get health(): NodeHealth {
@@ -104,7 +104,7 @@ export class Services implements ReplicaServices {
   }
 }
 
-function createWatches({ context, readPoints }: ReplicaHandle): WatchHub {
+function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): WatchHub {
   const { env, config, stateMachine, fail } = context;
   return new WatchHub({
     stateMachine,
@@ -115,7 +115,7 @@ function createWatches({ context, readPoints }: ReplicaHandle): WatchHub {
     waitingBytesMax: watchesWaitingBytesMax,
     report: env.report,
     seed: randomUint32(env.entropy),
-    awaitReadPoint: (reached) => readPoints.await(reached),
-    damaged: fail,
+    awaitReadBarrier: (reached) => readPoints.await(reached),
+    corrupted: fail,
   });
 }

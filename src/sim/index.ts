@@ -6,7 +6,7 @@ export type { KvorumClient } from '../client/client.js';
 export { testCluster, type TestCluster } from './testing/test-cluster.js';
 export type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './testing/types.js';
 
-export { planOf, type PlanOptions } from './plan/draw.js';
+export { planOf, type PlanOptions } from './plan/generate.js';
 export type { Plan } from './plan/plan.js';
 export { readPlan, writePlan } from './plan/file.js';
 export { runSimulation, type SimulationOptions, type SimulationResult } from './run/simulator.js';

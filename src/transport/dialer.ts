@@ -13,12 +13,12 @@ import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, FrameMasks, isDirectLoopback } from '../wire/masking.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
-import type { Security } from './security.js';
+import type { TlsAuthenticator } from './tls-policy.js';
 
 export interface DialerEvents {
   onOpen(dialer: Dialer, connection: Connection): void;
-  /** `isRefused`: something is listening at the address, but one side rejected the other. */
-  onFailed(dialer: Dialer, reason: string, isRefused: boolean): void;
+  /** `isRejected`: something is listening at the address, but one side rejected the other. */
+  onFailed(dialer: Dialer, reason: string, isRejected: boolean): void;
 }
 
 export interface DialerOptions {
@@ -27,18 +27,18 @@ export interface DialerOptions {
   readonly address: string;
   readonly limits: TransportLimits;
   /** `undefined` without TLS: the peer is not authenticated here. */
-  readonly security: Security | undefined;
+  readonly security: TlsAuthenticator | undefined;
   readonly events: DialerEvents;
 }
 
 /** How much of an HTTP rejection's body is reported. */
-const refusalBytesMax = 500;
+const rejectionBytesMax = 500;
 
 export class Dialer {
   readonly peerId: NodeId;
   readonly address: string;
   private readonly limits: TransportLimits;
-  private readonly security: Security | undefined;
+  private readonly security: TlsAuthenticator | undefined;
   private readonly events: DialerEvents;
   private stopped = false;
   /** The attempt in progress; `undefined` while a link is open or during backoff. */
@@ -120,28 +120,28 @@ export class Dialer {
       const isEncrypted = this.security !== undefined;
       if (isEncrypted || isDirectLoopback(socket, response.headers[connectionHeader])) masks.disable();
     });
-    let isRefused = false;
+    let isRejected = false;
     attempt.on('error', (error: NodeJS.ErrnoException) => {
       // A system call error means that the peer is unreachable. Any other error comes from the remote
       // program.
-      isRefused = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
+      isRejected = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
       reason =
         error.code === 'EPROTO' ? 'the TLS handshake failed; check that both nodes use TLS' : error.message;
     });
     attempt.on('unexpected-response', (_request, response) => {
-      const end = (words: string): void => {
+      const end = (body: string): void => {
         attempt.terminate();
-        this.settle(attempt, `refused with HTTP status ${response.statusCode}: ${words}`, true);
+        this.settle(attempt, `refused with HTTP status ${response.statusCode}: ${body}`, true);
       };
-      response.once('data', (words: Buffer) => end(words.toString('utf8', 0, refusalBytesMax).trim()));
+      response.once('data', (body: Buffer) => end(body.toString('utf8', 0, rejectionBytesMax).trim()));
       response.once('end', () => end('no reason given'));
     });
-    attempt.once('close', () => this.settle(attempt, reason, isRefused));
+    attempt.once('close', () => this.settle(attempt, reason, isRejected));
     attempt.once('open', () => {
       if (this.attempt !== attempt || socket === undefined) return;
       let identity: Identity | undefined;
       try {
-        identity = this.security?.judgeDialed(socket as TLSSocket, this.peerId);
+        identity = this.security?.verifyOutbound(socket as TLSSocket, this.peerId);
       } catch (error) {
         attempt.terminate();
         this.settle(attempt, (error as Error).message, true);
@@ -171,19 +171,19 @@ export class Dialer {
   }
 
   /** Ends a failed attempt. Later events of the same attempt are ignored. */
-  private settle(attempt: WebSocket, reason: string, isRefused = false): void {
+  private settle(attempt: WebSocket, reason: string, isRejected = false): void {
     if (this.attempt !== attempt) return;
     clearTimeout(this.timer);
     this.attempt = undefined;
-    this.fail(reason, isRefused);
+    this.fail(reason, isRejected);
   }
 
-  private fail(reason: string, isRefused = false): void {
+  private fail(reason: string, isRejected = false): void {
     if (this.stopped) return;
     this.failures++;
     this.wait();
     // A failed replacement is not reported while the old link is still open.
-    if (this.openedAtMs === undefined) this.events.onFailed(this, reason, isRefused);
+    if (this.openedAtMs === undefined) this.events.onFailed(this, reason, isRejected);
   }
 
   private wait(): void {

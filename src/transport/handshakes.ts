@@ -4,12 +4,12 @@
 // Connections from members' addresses get every second start, and no more while others wait, because an
 // address proves nothing. Among the others, the address with the fewest pending handshakes goes first, so one
 // address cannot starve the rest. Within an address the newest goes first: under overload, admission control
-// (doors.ts) evicts the oldest, so their handshakes would be wasted.
+// (admission.ts) evicts the oldest, so their handshakes would be wasted.
 
 import type { Socket } from 'node:net';
-import { originOf } from './doors.js';
+import { originOf } from './admission.js';
 
-export interface HandshakesOptions {
+export interface HandshakeQueueOptions {
   readonly begin: (socket: Socket) => void;
   readonly runningMax: number;
   /** Whether a member is connected from the same address. */
@@ -30,20 +30,20 @@ const arrivalsMsMax = 20;
  */
 const busyMsMax = 100;
 
-export class Handshakes {
-  private readonly options: HandshakesOptions;
+export class HandshakeQueue {
+  private readonly options: HandshakeQueueOptions;
   /** The two wait queues, split by whether a member was connected from the same address on arrival. */
   private readonly members = new Set<Socket>();
   private readonly others = new Set<Socket>();
   /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
-  private readonly coming = new Map<Socket, string>();
-  private readonly comingOf = new Map<string, number>();
+  private readonly unfinished = new Map<Socket, string>();
+  private readonly unfinishedByAddress = new Map<string, number>();
   private readonly running = new Set<Socket>();
   private isPausing = false;
   private hasArrived = false;
   private wasMemberLast = false;
 
-  constructor(options: HandshakesOptions) {
+  constructor(options: HandshakeQueueOptions) {
     this.options = options;
   }
 
@@ -55,8 +55,8 @@ export class Handshakes {
   /** Queues a connection for its handshake. The caller must call `end` when it closes. */
   arrive(socket: Socket): void {
     const { address } = originOf(socket.remoteAddress);
-    this.coming.set(socket, address);
-    this.comingOf.set(address, this.countOf(socket) + 1);
+    this.unfinished.set(socket, address);
+    this.unfinishedByAddress.set(address, this.countOf(socket) + 1);
     const waiting = this.options.isFromMember(socket) ? this.members : this.others;
     waiting.add(socket);
     this.schedule();
@@ -66,21 +66,21 @@ export class Handshakes {
   end(socket: Socket): void {
     this.forget(socket);
     const count = this.countOf(socket) - 1;
-    const address = this.coming.get(socket);
+    const address = this.unfinished.get(socket);
     if (address !== undefined) {
-      if (count > 0) this.comingOf.set(address, count);
-      else this.comingOf.delete(address);
-      this.coming.delete(socket);
+      if (count > 0) this.unfinishedByAddress.set(address, count);
+      else this.unfinishedByAddress.delete(address);
+      this.unfinished.delete(socket);
     }
-    this.makeRoom(socket);
+    this.releaseSlot(socket);
   }
 
   /** The unfinished handshakes from the socket's address, including its own. */
   private countOf(socket: Socket): number {
-    return this.comingOf.get(this.coming.get(socket) ?? '') ?? 0;
+    return this.unfinishedByAddress.get(this.unfinished.get(socket) ?? '') ?? 0;
   }
 
-  private makeRoom(socket: Socket): void {
+  private releaseSlot(socket: Socket): void {
     if (this.running.delete(socket)) this.schedule();
   }
 
@@ -91,7 +91,7 @@ export class Handshakes {
     this.wasMemberLast = this.members.has(next);
     this.forget(next);
     this.running.add(next);
-    setTimeout(() => this.makeRoom(next), busyMsMax);
+    setTimeout(() => this.releaseSlot(next), busyMsMax);
     this.isPausing = true;
     setTimeout(() => this.endPause(performance.now() + arrivalsMsMax), pauseMs);
     this.options.begin(next);

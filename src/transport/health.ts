@@ -3,9 +3,9 @@
 
 import { createServer, type Server } from 'node:http';
 import type { Socket } from 'node:net';
-import { HttpTurns, type HttpRoutes } from './http.js';
+import { HttpDispatcher, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
-import { listenOn, type Binding } from './listening.js';
+import { listenOn, type Binding } from './bind.js';
 
 /** Probes need few connections. Above this limit the oldest one is closed. */
 const connectionsMax = 64;
@@ -39,8 +39,8 @@ export class HealthListener {
       const [oldest] = open;
       if (open.size > connectionsMax) oldest?.destroy();
     });
-    const turns = new HttpTurns({ routes, report, bodyBytesMax, timeoutMs });
-    server.on('request', (request, response) => turns.take(request, response));
+    const dispatcher = new HttpDispatcher({ routes, report, bodyBytesMax, timeoutMs });
+    server.on('request', (request, response) => dispatcher.take(request, response));
     await listenOn(server, options);
     return new HealthListener(server);
   }

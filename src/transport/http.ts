@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
-import { codeHeader } from '../wire/clients/refusal.js';
+import { codeHeader } from '../wire/clients/rejection.js';
 import type { TransportEvent } from './events.js';
 
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -24,13 +24,13 @@ export interface HttpRequest {
   readonly body: Uint8Array;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   readonly body: string;
 }
 
-export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>;
+export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
 
 /** The handlers by path and method. */
 export type HttpRoutes = Readonly<Record<string, Readonly<Partial<Record<HttpMethod, HttpHandler>>>>>;
@@ -50,10 +50,10 @@ const shownLengthMax = 100;
  * Serves one request at a time per connection. A client that pipelines gets only the first response, and its
  * connection is then closed.
  */
-export class HttpTurns {
+export class HttpDispatcher {
   private readonly options: HttpOptions;
   /** The pending response of each connection. */
-  private readonly underWay = new WeakMap<Socket, ServerResponse>();
+  private readonly pending = new WeakMap<Socket, ServerResponse>();
   /** Connections that pipelined. They close after the pending response, and further requests are ignored. */
   private readonly ending = new WeakSet<Socket>();
 
@@ -64,7 +64,7 @@ export class HttpTurns {
   take(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     if (this.ending.has(socket)) return;
-    const earlier = this.underWay.get(socket);
+    const earlier = this.pending.get(socket);
     if (earlier !== undefined) {
       // Stop reading, because every queued request would cost memory.
       socket.pause();
@@ -73,20 +73,20 @@ export class HttpTurns {
       earlier.once('finish', () => socket.destroySoon());
       return;
     }
-    this.underWay.set(socket, response);
-    response.once('close', () => this.underWay.delete(socket));
-    void answerHttp(this.options, request, response);
+    this.pending.set(socket, response);
+    response.once('close', () => this.pending.delete(socket));
+    void serveRequest(this.options, request, response);
   }
 }
 
 /** Responds to one request. Never rejects. */
-async function answerHttp(
+async function serveRequest(
   options: HttpOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const path = pathOf(request);
-  const answer = (found: HttpAnswer, headers?: Readonly<Record<string, string>>): void => {
+  const reply = (found: HttpResponse, headers?: Readonly<Record<string, string>>): void => {
     response.setTimeout(options.timeoutMs);
     respond(response, found, headers);
   };
@@ -96,14 +96,14 @@ async function answerHttp(
     // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
-    answer(await handler({ method, path, query, headers: request.headers, body }));
+    reply(await handler({ method, path, query, headers: request.headers, body }));
   } catch (error) {
-    if (error instanceof Refusal) {
-      answer(error.answer, error.headers);
+    if (error instanceof HttpRejection) {
+      reply(error.reply, error.headers);
       return;
     }
     options.report({ kind: 'httpRequestFailed', path, error: (error as Error).message });
-    answer(text(500, 'internal error; see the log of the node'));
+    reply(text(500, 'internal error; see the log of the node'));
   }
 }
 
@@ -115,15 +115,15 @@ export function pathOf(request: IncomingMessage): string {
  * How long a rejection may stay unsent, for example after unread responses. No other timeout covers such a
  * connection.
  */
-const refusalTimeoutMs = 5_000;
+const rejectionTimeoutMs = 5_000;
 
 /**
  * Rejects a connection or an upgrade request with an HTTP response, and closes it. `code` is sent in a header
  * for programs.
  */
-export function refuseConnection(duplex: Duplex, status: number, reason: string, code?: ErrorCode): void {
+export function rejectConnection(duplex: Duplex, status: number, reason: string, code?: ErrorCode): void {
   const body = `${reason}\n`;
-  const timer = setTimeout(() => duplex.destroy(), refusalTimeoutMs);
+  const timer = setTimeout(() => duplex.destroy(), rejectionTimeoutMs);
   duplex.once('close', () => clearTimeout(timer));
   duplex.once('finish', () => duplex.destroy());
   const coded = code === undefined ? '' : `${codeHeader}: ${code}\r\n`;
@@ -134,13 +134,13 @@ export function refuseConnection(duplex: Duplex, status: number, reason: string,
 }
 
 /** An HTTP error response that is sent without calling a handler. */
-class Refusal extends Error {
-  readonly answer: HttpAnswer;
+class HttpRejection extends Error {
+  readonly reply: HttpResponse;
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(status: number, reason: string, headers: Readonly<Record<string, string>> = {}) {
     super(reason);
-    this.answer = text(status, reason);
+    this.reply = text(status, reason);
     // Close the connection rather than read the rest of the body.
     this.headers = { connection: 'close', ...headers };
   }
@@ -155,21 +155,23 @@ function routeOf(routes: HttpRoutes, path: string, method: string): Route {
   const methods = routes[path];
   if (methods === undefined) {
     const paths = Object.keys(routes).join(', ');
-    throw new Refusal(404, `${path.slice(0, shownLengthMax)} not found; available paths: ${paths}`);
+    throw new HttpRejection(404, `${path.slice(0, shownLengthMax)} not found; available paths: ${paths}`);
   }
   const name = method === 'HEAD' ? 'GET' : method;
   const handler = methods[name as HttpMethod];
   if (handler === undefined) {
     const allowed = Object.keys(methods).flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each]));
-    throw new Refusal(405, `${path} allows only ${allowed.join(' and ')}`, { allow: allowed.join(', ') });
+    throw new HttpRejection(405, `${path} allows only ${allowed.join(' and ')}`, {
+      allow: allowed.join(', '),
+    });
   }
   return { method: name as HttpMethod, handler };
 }
 
 /** Reads the whole body; `undefined` if the client aborts. */
 function bodyOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | undefined> {
-  const tooLarge = (): Refusal =>
-    new Refusal(413, `the body is over the limit of ${bytesMax} bytes; send less`);
+  const tooLarge = (): HttpRejection =>
+    new HttpRejection(413, `the body is over the limit of ${bytesMax} bytes; send less`);
   const announced = Number(request.headers['content-length'] ?? 0);
   if (announced > bytesMax) return Promise.reject(tooLarge());
   return new Promise((resolve, reject) => {
@@ -189,19 +191,19 @@ function bodyOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array 
   });
 }
 
-function text(status: number, line: string): HttpAnswer {
+function text(status: number, line: string): HttpResponse {
   return { status, contentType: 'text/plain', body: `${line}\n` };
 }
 
 function respond(
   response: ServerResponse,
-  answer: HttpAnswer,
+  reply: HttpResponse,
   headers: Readonly<Record<string, string>> = {},
 ): void {
   if (response.destroyed) return;
-  const body = Buffer.from(answer.body);
-  const { contentType } = answer;
-  response.writeHead(answer.status, {
+  const body = Buffer.from(reply.body);
+  const { contentType } = reply;
+  response.writeHead(reply.status, {
     'content-type': contentType,
     'content-length': body.length,
     ...headers,

@@ -7,7 +7,7 @@ import { assert } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
 import type { Identity, LinkId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
-import type { PlaceKind } from './doors.js';
+import type { SlotKind } from './admission.js';
 
 export interface LinkEvents {
   onMessage(link: Link, message: Uint8Array): void;
@@ -26,7 +26,7 @@ export interface Connection {
 export interface LinkOptions extends Connection {
   readonly id: LinkId;
   /** The kind of an inbound link; `undefined` if this node dialed it. */
-  readonly cameAs: PlaceKind | undefined;
+  readonly inboundKind: SlotKind | undefined;
   readonly bufferedBytesMax: number;
   readonly events: LinkEvents;
 }
@@ -43,7 +43,7 @@ export class Link {
   readonly id: LinkId;
   private readonly webSocket: WebSocket;
   readonly socket: Socket;
-  readonly cameAs: PlaceKind | undefined;
+  readonly inboundKind: SlotKind | undefined;
   readonly identity: Identity | undefined;
   private readonly bufferedBytesMax: number;
   private readonly events: LinkEvents;
@@ -51,9 +51,9 @@ export class Link {
   private ended = false;
   /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
   private seenBytes = 0;
-  private silentLooks = 0;
+  private silentChecks = 0;
   /** `bytesWritten` at the last liveness check that saw input. */
-  private saidBytes = 0;
+  private sentBytes = 0;
   /** Input from this link that the node has queued; above 0 while the link is paused. */
   private waitingBytes = 0;
   /** `bytesRead` at the last complete message. Bytes after that belong to a partial message. */
@@ -65,7 +65,7 @@ export class Link {
     this.id = options.id;
     this.webSocket = options.webSocket;
     this.socket = options.socket;
-    this.cameAs = options.cameAs;
+    this.inboundKind = options.inboundKind;
     this.identity = options.identity;
     this.bufferedBytesMax = options.bufferedBytesMax;
     this.events = options.events;
@@ -128,26 +128,26 @@ export class Link {
 
   /**
    * The periodic liveness check. Pings a link that was silent since the last check, and ends it after
-   * `silentLooksMax` silent checks in a row. It counts checks rather than time, because after a process pause
+   * `silentChecksMax` silent checks in a row. It counts checks rather than time, because after a process pause
    * the clock has advanced while the input is still unread. A link that only receives gets an unsolicited
    * pong: on a slow network the sender's ping would be queued after its data and arrive too late.
    */
-  look(silentLooksMax: number): void {
+  checkLiveness(silentChecksMax: number): void {
     // A paused link reads nothing, so its silence means nothing.
     if (this.ended || this.waitingBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.seenBytes) {
       this.seenBytes = received;
-      this.silentLooks = 0;
+      this.silentChecks = 0;
       const { bytesWritten } = this.socket;
-      if (bytesWritten === this.saidBytes && this.webSocket.readyState === this.webSocket.OPEN) {
+      if (bytesWritten === this.sentBytes && this.webSocket.readyState === this.webSocket.OPEN) {
         this.webSocket.pong();
       }
-      this.saidBytes = bytesWritten;
+      this.sentBytes = bytesWritten;
       return;
     }
-    this.silentLooks++;
-    if (this.silentLooks >= silentLooksMax) {
+    this.silentChecks++;
+    if (this.silentChecks >= silentChecksMax) {
       this.drop('nothing was received for too long');
     } else if (this.webSocket.readyState === this.webSocket.OPEN) {
       this.webSocket.ping();

@@ -1,5 +1,5 @@
 // The node's listener: serves HTTP (http.ts) and WebSocket upgrades on /raft and /client, over TLS if
-// configured (secure-server.ts). It enforces admission control (doors.ts) and hands open connections to its
+// configured (secure-server.ts). It enforces admission control (admission.ts) and hands open connections to its
 // owner without reading their messages. Every connection gets a response or is closed, and the connection
 // limits are never exceeded.
 
@@ -11,13 +11,13 @@ import type { Report } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
 import type { TransportEvent } from './events.js';
-import { Doors, originOf, type NoPlace, type PlaceKind } from './doors.js';
-import { HttpTurns, pathOf, refuseConnection, type HttpRoutes } from './http.js';
+import { Admission, originOf, type NoSlotReason, type SlotKind } from './admission.js';
+import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
-import { listenOn } from './listening.js';
+import { listenOn } from './bind.js';
 import { SecureServer } from './secure-server.js';
-import type { Security } from './security.js';
+import type { TlsAuthenticator } from './tls-policy.js';
 
 export interface ListenerOptions {
   readonly host: string;
@@ -28,19 +28,19 @@ export interface ListenerOptions {
   readonly routes: () => HttpRoutes;
   readonly limits: TransportLimits;
   /** `undefined` without TLS: connections are not authenticated here. */
-  readonly security: Security | undefined;
-  readonly onAccepted: (kind: PlaceKind, connection: Connection) => void;
+  readonly security: TlsAuthenticator | undefined;
+  readonly onAccepted: (kind: SlotKind, connection: Connection) => void;
 }
 
 /** How many unauthenticated connections are closed when file descriptors run low. */
-const shedAtOnce = 8;
+const evictionBatch = 8;
 
 export class Listener {
   private readonly options: ListenerOptions;
   private readonly server: Server;
   private readonly secure: SecureServer | undefined;
   private readonly upgrades: WebSocketServer;
-  private readonly doors: Doors<Socket>;
+  private readonly admission: Admission<Socket>;
 
   constructor(options: ListenerOptions) {
     this.options = options;
@@ -55,12 +55,12 @@ export class Listener {
     if (security !== undefined) {
       this.secure = new SecureServer({
         ...{ http, security, limits, report },
-        isFromMember: (socket) => this.doors.hasMembersOf(originOf(socket.remoteAddress)),
-        onHandshake: (socket) => this.doors.touch(socket),
+        isFromMember: (socket) => this.admission.hasMemberAt(originOf(socket.remoteAddress)),
+        onHandshake: (socket) => this.admission.touch(socket),
       });
     }
     this.server = this.secure?.server ?? createServer(http);
-    this.doors = new Doors(limits);
+    this.admission = new Admission(limits);
     this.server.on('connection', (socket: Socket) => this.arrive(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -84,32 +84,32 @@ export class Listener {
     const { httpBodyBytesMax: bodyBytesMax, httpTimeoutMs: timeoutMs } = limits;
     // `listen` may be retried after a DNS failure.
     this.server.removeAllListeners('request');
-    const http = new HttpTurns({ routes: routes(), report, bodyBytesMax, timeoutMs });
+    const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs });
     this.server.on('request', (request, response) => {
-      this.doors.touch(this.below(request.socket));
+      this.admission.touch(this.tcpSocketOf(request.socket));
       http.take(request, response);
     });
     return listenOn(this.server, { host, port, report });
   }
 
   /** Gives an identified connection a slot. Returns the reason if none is free. */
-  admit(socket: Socket, kind: PlaceKind): NoPlace | undefined {
-    return this.doors.admit(this.below(socket), kind);
+  admit(socket: Socket, kind: SlotKind): NoSlotReason | undefined {
+    return this.admission.admit(this.tcpSocketOf(socket), kind);
   }
 
   /** Frees the slot of a closing socket. It can then be evicted like an unauthenticated one. */
   release(socket: Socket): void {
-    this.doors.release(this.below(socket))?.destroy();
+    this.admission.release(this.tcpSocketOf(socket))?.destroy();
   }
 
   /** Closes a few of the longest-idle unauthenticated connections to free file descriptors. */
   shed(): void {
-    for (let count = 0; count < shedAtOnce; count++) this.doors.shed()?.destroy();
+    for (let count = 0; count < evictionBatch; count++) this.admission.evict()?.destroy();
   }
 
   /** The number of unauthenticated connections, including plain HTTP. */
   get strangers(): number {
-    return this.doors.strangerCount;
+    return this.admission.unauthenticatedCount;
   }
 
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
@@ -123,7 +123,7 @@ export class Listener {
   /** Destroys all connections that are not admitted links, whatever their state. */
   destroyConnections(): void {
     this.server.closeAllConnections();
-    for (let left = this.doors.shed(); left !== undefined; left = this.doors.shed()) left.destroy();
+    for (let left = this.admission.evict(); left !== undefined; left = this.admission.evict()) left.destroy();
   }
 
   /** Call this after the TLS policy in `security` has changed. */
@@ -132,8 +132,8 @@ export class Listener {
   }
 
   /** The underlying TCP socket, which is what admission control tracks. */
-  private below(socket: Socket): Socket {
-    return this.secure?.below(socket) ?? socket;
+  private tcpSocketOf(socket: Socket): Socket {
+    return this.secure?.tcpSocket(socket) ?? socket;
   }
 
   private upgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
@@ -141,34 +141,34 @@ export class Listener {
     // Browsers always send an Origin header. Without this check, any web page could write to a node on the
     // developer's machine.
     if (request.headers.origin !== undefined)
-      return refuseConnection(
+      return rejectConnection(
         duplex,
         403,
         'web pages may not connect to a node (the request has an Origin header)',
       );
     const kind = kindOf(pathOf(request));
-    if (kind === undefined) return refuseConnection(duplex, 404, 'connect to /client or /raft');
-    const proven = this.secure?.provenOf(duplex);
-    if (this.secure !== undefined && proven?.as !== kind) {
-      return refuseConnection(
+    if (kind === undefined) return rejectConnection(duplex, 404, 'connect to /client or /raft');
+    const verified = this.secure?.verifiedPeerOf(duplex);
+    if (this.secure !== undefined && verified?.as !== kind) {
+      return rejectConnection(
         duplex,
         403,
-        `this path is for a ${kind}, but the TLS handshake identified ${proven === undefined ? 'no role' : `a ${proven.as}`}`,
+        `this path is for a ${kind}, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.as}`}`,
       );
     }
     this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {
       const socket = duplex as Socket;
-      this.options.onAccepted(kind, { webSocket, socket, identity: proven?.identity });
+      this.options.onAccepted(kind, { webSocket, socket, identity: verified?.identity });
     });
   }
 
   private arrive(socket: Socket): void {
-    socket.once('close', () => this.doors.leave(socket));
-    this.doors.arrive(socket, originOf(socket.remoteAddress))?.destroy();
+    socket.once('close', () => this.admission.leave(socket));
+    this.admission.arrive(socket, originOf(socket.remoteAddress))?.destroy();
   }
 }
 
-function kindOf(path: string): PlaceKind | undefined {
+function kindOf(path: string): SlotKind | undefined {
   if (path === '/raft') return 'member';
   return path === '/client' ? 'client' : undefined;
 }

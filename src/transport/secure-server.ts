@@ -1,5 +1,5 @@
 // The node's HTTPS server. It must not read any part of a request before the certificate is verified
-// (security.ts). A rejected client, or one that sends plain HTTP, receives the reason and nothing else.
+// (tls-policy.ts). A rejected client, or one that sends plain HTTP, receives the reason and nothing else.
 
 import { createServer, type Server } from 'node:https';
 import type { ServerOptions } from 'node:http';
@@ -8,14 +8,14 @@ import type { TLSSocket } from 'node:tls';
 import type { Report } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { TransportEvent } from './events.js';
-import { Handshakes } from './handshakes.js';
-import { refuseConnection } from './http.js';
+import { HandshakeQueue } from './handshakes.js';
+import { rejectConnection } from './http.js';
 import type { TransportLimits } from './limits.js';
-import type { Proven, Security } from './security.js';
+import type { VerifiedPeer, TlsAuthenticator } from './tls-policy.js';
 
 export interface SecureServerOptions {
   readonly http: ServerOptions;
-  readonly security: Security;
+  readonly security: TlsAuthenticator;
   readonly limits: Pick<TransportLimits, 'httpTimeoutMs' | 'handshakesMax'>;
   readonly report: Report<TransportEvent>;
   /** Whether a member is connected from the same address. Such handshakes get priority. */
@@ -26,18 +26,18 @@ export interface SecureServerOptions {
 
 /** First byte of a TLS handshake. HTTP begins with a letter. */
 const handshakeByte = 22;
-const plainWords =
+const plaintextMessage =
   'this address speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members need tls in their cluster file, and other tools need https://';
 
 /**
  * Certificates re-verified per event-loop tick. Each takes half a millisecond, and there may be thousands.
  */
-const judgedAtOnce = 8;
+const reverifyBatch = 8;
 
 export class SecureServer {
   readonly server: Server;
   private readonly options: SecureServerOptions;
-  private readonly handshakes: Handshakes;
+  private readonly handshakes: HandshakeQueue;
   /** Accepted sockets that have not finished the handshake. */
   private readonly accepted = new Map<string, Socket>();
   /**
@@ -46,51 +46,54 @@ export class SecureServer {
    */
   private readonly firstBytes = new WeakMap<Socket, Buffer>();
   /** The underlying TCP socket and the verified identity of each TLS socket. */
-  private readonly entered = new WeakMap<object, { readonly below: Socket; readonly proven: Proven }>();
+  private readonly verifiedSockets = new WeakMap<
+    object,
+    { readonly below: Socket; readonly proven: VerifiedPeer }
+  >();
   /** All open, verified sockets, whether HTTP or WebSocket. */
-  private readonly inside = new Set<TLSSocket>();
+  private readonly openSockets = new Set<TLSSocket>();
 
   constructor(options: SecureServerOptions) {
     this.options = options;
     const { http, security, limits, isFromMember, onHandshake } = options;
     this.server = createServer({ ...http, ...security.serverOptions(limits.httpTimeoutMs) });
-    const serveHandshake = takeOver(this.server, 'connection');
+    const serveHandshake = detachListener(this.server, 'connection');
     const begin = (socket: Socket): void => {
       onHandshake(socket);
-      socket.off('end', giveUp).unshift(this.firstBytes.get(socket));
+      socket.off('end', destroyOnEnd).unshift(this.firstBytes.get(socket));
       this.firstBytes.delete(socket);
       serveHandshake(socket);
     };
-    const serve = takeOver(this.server, 'secureConnection');
-    this.handshakes = new Handshakes({ begin, runningMax: limits.handshakesMax, isFromMember });
+    const serve = detachListener(this.server, 'secureConnection');
+    this.handshakes = new HandshakeQueue({ begin, runningMax: limits.handshakesMax, isFromMember });
     this.server.on('connection', (socket: Socket) => this.arrive(socket));
     this.server.on('secureConnection', (socket) => this.secured(socket, serve));
   }
 
   /** The TCP socket under a TLS socket. Any other socket is returned unchanged. */
-  below(socket: Socket): Socket {
-    return this.entered.get(socket)?.below ?? socket;
+  tcpSocket(socket: Socket): Socket {
+    return this.verifiedSockets.get(socket)?.below ?? socket;
   }
 
-  provenOf(socket: object): Proven | undefined {
-    return this.entered.get(socket)?.proven;
+  verifiedPeerOf(socket: object): VerifiedPeer | undefined {
+    return this.verifiedSockets.get(socket)?.proven;
   }
 
   /** Applies a changed TLS policy, and closes the connections that are no longer trusted. */
   renew(): void {
     const { security, limits } = this.options;
     this.server.setSecureContext(security.serverOptions(limits.httpTimeoutMs));
-    this.cutOff([...this.inside], 0, 0);
+    this.closeUntrusted([...this.openSockets], 0, 0);
   }
 
   /** Re-verifies the sockets in batches, yielding to the event loop between them. */
-  private cutOff(sockets: readonly TLSSocket[], from: number, closed: number): void {
+  private closeUntrusted(sockets: readonly TLSSocket[], from: number, closed: number): void {
     const { security, report } = this.options;
-    const end = from + judgedAtOnce;
+    const end = from + reverifyBatch;
     const lost = sockets.slice(from, end).filter((socket) => !security.isStillTrusted(socket));
     for (const socket of lost) socket.destroy();
     const sum = closed + lost.length;
-    if (end < sockets.length) setImmediate(() => this.cutOff(sockets, end, sum));
+    if (end < sockets.length) setImmediate(() => this.closeUntrusted(sockets, end, sum));
     else if (sum > 0) report({ kind: 'trustLost', closed: sum });
   }
 
@@ -102,30 +105,31 @@ export class SecureServer {
     socket.once('close', () => {
       if (this.accepted.get(name) === socket) this.accepted.delete(name);
       this.handshakes.end(socket);
-      clearTimeout(patience);
+      clearTimeout(idleTimer);
     });
-    const patience = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
+    const idleTimer = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
     // A socket joins the handshake queue only after it sends something, so idle ones delay no others.
-    whenHeard(socket, (bytes) => {
-      clearTimeout(patience);
-      if (bytes[0] !== handshakeByte) return refuseConnection(socket.resume(), 400, plainWords, 'PROTOCOL');
+    onFirstBytes(socket, (bytes) => {
+      clearTimeout(idleTimer);
+      if (bytes[0] !== handshakeByte)
+        return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
       this.firstBytes.set(socket, bytes);
-      this.handshakes.arrive(socket.once('end', giveUp));
+      this.handshakes.arrive(socket.once('end', destroyOnEnd));
     });
   }
 
   private secured(socket: TLSSocket, serve: (socket: Socket) => void): void {
-    const below = this.accepted.get(nameOf(socket));
-    if (below === undefined) {
+    const tcpSocket = this.accepted.get(nameOf(socket));
+    if (tcpSocket === undefined) {
       // The TCP socket was closed during the handshake.
       socket.destroy();
       return;
     }
     this.accepted.delete(nameOf(socket));
-    this.handshakes.end(below);
+    this.handshakes.end(tcpSocket);
     try {
-      const proven = this.options.security.judgeAccepted(socket);
-      this.entered.set(socket, { below, proven });
+      const verified = this.options.security.verifyInbound(socket);
+      this.verifiedSockets.set(socket, { below: tcpSocket, proven: verified });
     } catch (error) {
       const { message, code } = error as KvorumError;
       this.options.report({
@@ -134,24 +138,24 @@ export class SecureServer {
         reason: message,
       });
       socket.on('error', () => socket.destroy());
-      refuseConnection(socket, 403, message, code);
+      rejectConnection(socket, 403, message, code);
       return;
     }
-    this.inside.add(socket);
-    socket.once('close', () => this.inside.delete(socket));
+    this.openSockets.add(socket);
+    socket.once('close', () => this.openSockets.delete(socket));
     serve(socket);
   }
 }
 
 /** Calls back with the first bytes that arrive; never if none do. */
-function whenHeard(socket: Socket, heard: (bytes: Buffer) => void): void {
+function onFirstBytes(socket: Socket, callback: (bytes: Buffer) => void): void {
   const bytes = socket.read() as Buffer | null;
-  if (bytes === null) socket.once('readable', () => whenHeard(socket, heard));
-  else heard(bytes);
+  if (bytes === null) socket.once('readable', () => onFirstBytes(socket, callback));
+  else callback(bytes);
 }
 
 /** Handles a client that disconnects while queued for its handshake. */
-function giveUp(this: Socket): void {
+function destroyOnEnd(this: Socket): void {
   this.destroy();
 }
 
@@ -159,10 +163,10 @@ function giveUp(this: Socket): void {
  * Detaches the server's built-in listener and returns it, so that it can be called later. The server still
  * tracks the connections it serves, for request timeouts and shutdown.
  */
-function takeOver(server: NetServer, event: string): (socket: Socket) => void {
-  const [own] = server.listeners(event);
+function detachListener(server: NetServer, event: string): (socket: Socket) => void {
+  const [builtIn] = server.listeners(event);
   server.removeAllListeners(event);
-  return (socket) => void (own as (this: NetServer, socket: Socket) => void).call(server, socket);
+  return (socket) => void (builtIn as (this: NetServer, socket: Socket) => void).call(server, socket);
 }
 
 /**

@@ -9,14 +9,14 @@ import { assert, defined } from '../base/assert.js';
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
 import { KvorumError } from '../base/errors.js';
-import { originOf, type NoPlace, type PlaceKind } from './doors.js';
+import { originOf, type NoSlotReason, type SlotKind } from './admission.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
-import { cutOf } from './held-bytes.js';
+import { selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
-import { Security, type TlsPolicy } from './security.js';
+import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
 export interface WebSocketNetworkOptions {
   readonly host: string;
@@ -38,12 +38,12 @@ const replacePauseMs = 1_000;
  * Liveness checks go round-robin over this many groups, so that pinging thousands of links never blocks the
  * event loop.
  */
-const lookGroups = 32;
+const livenessGroups = 32;
 
 export class WebSocketNetwork implements Network {
   private readonly report: Report<TransportEvent>;
   private readonly limits: TransportLimits;
-  private readonly security: Security | undefined;
+  private readonly security: TlsAuthenticator | undefined;
   private readonly listener: Listener;
   private readonly linkEvents: LinkEvents;
   private readonly dialerEvents: DialerEvents;
@@ -51,21 +51,21 @@ export class WebSocketNetwork implements Network {
   private nextLinkId: LinkId = 1;
   /** Links that the handler may use: open, and not closed by either side as far as this node knows. */
   private readonly links = new Map<LinkId, Link>();
-  /** The same links by `id % lookGroups`. */
-  private readonly groups: Set<Link>[] = Array.from({ length: lookGroups }, () => new Set<Link>());
+  /** The same links by `id % livenessGroups`. */
+  private readonly groups: Set<Link>[] = Array.from({ length: livenessGroups }, () => new Set<Link>());
   private readonly dialers = new Map<NodeId, Dialer>();
   /** The dialer of a dialed link that is open. */
   private readonly dialedBy = new Map<LinkId, Dialer>();
   /** Every WebSocket until it is fully closed, also those whose link is gone already. */
   private readonly webSockets = new Set<WebSocket>();
-  private readonly lookTimer: NodeJS.Timeout;
-  private lookedAt = 0;
+  private readonly livenessTimer: NodeJS.Timeout;
+  private checkedGroup = 0;
   private stopping: Promise<void> | undefined;
 
   constructor(options: WebSocketNetworkOptions) {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
-    this.security = options.tls && new Security(options.tls);
+    this.security = options.tls && new TlsAuthenticator(options.tls);
     this.listener = new Listener({
       host: options.host,
       port: options.port,
@@ -81,11 +81,11 @@ export class WebSocketNetwork implements Network {
     };
     this.dialerEvents = {
       onOpen: (dialer, connection) => this.dialed(dialer, connection),
-      onFailed: (dialer, reason, isRefused) => this.dialFailed(dialer, reason, isRefused),
+      onFailed: (dialer, reason, isRejected) => this.dialFailed(dialer, reason, isRejected),
     };
-    this.lookTimer = setInterval(() => this.look(), this.limits.pingIntervalMs / lookGroups);
+    this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroups);
     // The ping timer must not keep the process alive.
-    this.lookTimer.unref();
+    this.livenessTimer.unref();
   }
 
   /** Sets the receiver of link events and messages. Call it before `listen` and `dial`. */
@@ -147,16 +147,16 @@ export class WebSocketNetwork implements Network {
     if (open === undefined) return;
     const dialer = this.forget(open);
     open.close(reason);
-    if (open.cameAs !== undefined) this.listener.release(open.socket);
+    if (open.inboundKind !== undefined) this.listener.release(open.socket);
     dialer?.linkGone();
   }
 
   admit(link: LinkId): KvorumError | undefined {
     const open = this.links.get(link);
-    if (open?.cameAs === undefined) return undefined;
-    const reason = this.listener.admit(open.socket, open.cameAs);
-    open.isMember = open.cameAs === 'member';
-    return reason === undefined ? undefined : noPlace(reason, this.limits, open.socket);
+    if (open?.inboundKind === undefined) return undefined;
+    const reason = this.listener.admit(open.socket, open.inboundKind);
+    open.isMember = open.inboundKind === 'member';
+    return reason === undefined ? undefined : clientLimitError(reason, this.limits, open.socket);
   }
 
   pause(link: LinkId, waitingBytes: number): void {
@@ -203,7 +203,7 @@ export class WebSocketNetwork implements Network {
   }
 
   /** Drops the outbound links whose peer is no longer trusted. */
-  private dropUntrusted(security: Security): void {
+  private dropUntrusted(security: TlsAuthenticator): void {
     for (const id of [...this.dialedBy.keys()]) {
       const link = this.links.get(id);
       if (link === undefined || security.isStillTrusted(link.socket as TLSSocket)) continue;
@@ -211,7 +211,7 @@ export class WebSocketNetwork implements Network {
     }
   }
 
-  private accepted(kind: PlaceKind, connection: Connection): void {
+  private accepted(kind: SlotKind, connection: Connection): void {
     const { webSocket, socket } = connection;
     if (this.stopping !== undefined) {
       webSocket.on('error', () => undefined);
@@ -221,7 +221,7 @@ export class WebSocketNetwork implements Network {
     const { clientBufferedBytesMax, peerBufferedBytesMax } = this.limits;
     const isClient = kind === 'client';
     const bufferedBytesMax = isClient ? clientBufferedBytesMax : peerBufferedBytesMax;
-    const link = this.open({ ...connection, cameAs: kind, bufferedBytesMax });
+    const link = this.open({ ...connection, inboundKind: kind, bufferedBytesMax });
     if (isClient) {
       // A socket emits `drain` after exceeding its high-water mark, which is far below `linkBacklogBytes`.
       socket.on('drain', () => {
@@ -233,7 +233,7 @@ export class WebSocketNetwork implements Network {
 
   private dialed(dialer: Dialer, connection: Connection): void {
     const { peerBufferedBytesMax: bufferedBytesMax } = this.limits;
-    const link = this.open({ ...connection, cameAs: undefined, bufferedBytesMax });
+    const link = this.open({ ...connection, inboundKind: undefined, bufferedBytesMax });
     const older = [...this.dialedBy].find(([, owner]) => owner === dialer)?.[0];
     this.dialedBy.set(link.id, dialer);
     this.currentHandler().onPeerDialed(link.id, dialer.peerId);
@@ -249,9 +249,9 @@ export class WebSocketNetwork implements Network {
     this.currentHandler().onClosed(id);
   }
 
-  private dialFailed(dialer: Dialer, reason: string, isRefused: boolean): void {
+  private dialFailed(dialer: Dialer, reason: string, isRejected: boolean): void {
     const { peerId, address } = dialer;
-    this.report({ kind: isRefused ? 'peerRefused' : 'peerUnreachable', peerId, address, reason });
+    this.report({ kind: isRejected ? 'peerRefused' : 'peerUnreachable', peerId, address, reason });
     this.currentHandler().onPeerUnreachable(peerId);
   }
 
@@ -282,22 +282,22 @@ export class WebSocketNetwork implements Network {
     return dialer;
   }
 
-  private look(): void {
-    this.lookedAt = (this.lookedAt + 1) % lookGroups;
-    const silentLooksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
-    for (const link of this.groupOf(this.lookedAt)) link.look(silentLooksMax);
-    this.cutBuffers();
+  private checkLiveness(): void {
+    this.checkedGroup = (this.checkedGroup + 1) % livenessGroups;
+    const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
+    for (const link of this.groupOf(this.checkedGroup)) link.checkLiveness(silentChecksMax);
+    this.enforceBufferBudget();
   }
 
   /**
    * Enforces the shared buffer budget. The links are scanned only when the process's off-heap memory is high.
    */
-  private cutBuffers(): void {
+  private enforceBufferBudget(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
     if (process.memoryUsage().arrayBuffers < bytesMax / 2) return;
-    const cut = cutOf(this.boundedLinks(), bytesMax);
-    if (cut === undefined) return;
-    const { heldBytes, holders } = cut;
+    const eviction = selectEvictions(this.boundedLinks(), bytesMax);
+    if (eviction === undefined) return;
+    const { heldBytes, holders } = eviction;
     for (const link of holders)
       link.drop('the shared buffer limit was exceeded, and this connection was among the largest');
     this.report({ kind: 'buffersFull', heldBytes, bytesMax, closed: holders.length });
@@ -305,12 +305,12 @@ export class WebSocketNetwork implements Network {
 
   private *boundedLinks(): Iterable<Link> {
     for (const link of this.links.values()) {
-      if (link.cameAs !== undefined && !link.isMember) yield link;
+      if (link.inboundKind !== undefined && !link.isMember) yield link;
     }
   }
 
   private groupOf(id: number): Set<Link> {
-    return defined(this.groups[id % lookGroups], 'group of links');
+    return defined(this.groups[id % livenessGroups], 'group of links');
   }
 
   private currentHandler(): NetworkHandler {
@@ -319,7 +319,7 @@ export class WebSocketNetwork implements Network {
   }
 
   private async closeAll(): Promise<void> {
-    clearInterval(this.lookTimer);
+    clearInterval(this.livenessTimer);
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
     const closed = this.listener.close();
@@ -339,7 +339,11 @@ export class WebSocketNetwork implements Network {
 }
 
 /** The message must fit into a WebSocket close reason. */
-function noPlace(reason: NoPlace, limits: TransportLimits, { remoteAddress }: Socket): KvorumError {
+function clientLimitError(
+  reason: NoSlotReason,
+  limits: TransportLimits,
+  { remoteAddress }: Socket,
+): KvorumError {
   const { clientsMax, addressClientsMax } = limits;
   const message =
     reason === 'full'

@@ -28,19 +28,19 @@ export function uintAt(
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) {
     return value + 0; // Normalizes a float's -0 to 0.
   }
-  return refuse(position, name, `an integer ${min} .. ${max}`, value);
+  return rejectField(position, name, `an integer ${min} .. ${max}`, value);
 }
 
 export function booleanAt(frame: WireArray, position: number, name: string): boolean {
   const value = frame[position];
-  return typeof value === 'boolean' ? value : refuse(position, name, 'a boolean', value);
+  return typeof value === 'boolean' ? value : rejectField(position, name, 'a boolean', value);
 }
 
 /** Binary of `min` .. `max` bytes. A view into the message, not a copy. */
 export function bytesAt(frame: WireArray, position: number, name: string, max: number, min = 0): Uint8Array {
   const value = frame[position];
   if (value instanceof Uint8Array && value.length >= min && value.length <= max) return value;
-  return refuse(position, name, `${min} .. ${max} bytes`, value);
+  return rejectField(position, name, `${min} .. ${max} bytes`, value);
 }
 
 /** A key of 1 .. 4,096 bytes. */
@@ -52,34 +52,34 @@ export function keyAt(frame: WireArray, position: number, name: string): ByteStr
 export function textAt(frame: WireArray, position: number, name: string, max: number): string {
   const value = frame[position];
   if (typeof value === 'string' && value.length <= max) return value;
-  return refuse(position, name, `text of at most ${max} characters`, value);
+  return rejectField(position, name, `text of at most ${max} characters`, value);
 }
 
 /** Text of `1` .. `max` printable ASCII characters. */
 export function asciiAt(frame: WireArray, position: number, name: string, max: number): string {
   const value = frame[position];
   if (typeof value === 'string' && isPrintableAscii(value, max)) return value;
-  return refuse(position, name, `1 .. ${max} printable ASCII characters`, value);
+  return rejectField(position, name, `1 .. ${max} printable ASCII characters`, value);
 }
 
 export function nodeIdAt(frame: WireArray, position: number, name: string): NodeId {
   const value = frame[position];
   if (typeof value === 'string' && isNodeId(value)) return value;
-  return refuse(position, name, `a node id (${nodeIdRule})`, value);
+  return rejectField(position, name, `a node id (${nodeIdRule})`, value);
 }
 
 /** Exactly `length` lower-case hexadecimal digits. */
 export function hexAt(frame: WireArray, position: number, name: string, length: number): string {
   const value = frame[position];
   if (typeof value === 'string' && value.length === length && /^[0-9a-f]*$/.test(value)) return value;
-  return refuse(position, name, `${length} hexadecimal digits`, value);
+  return rejectField(position, name, `${length} hexadecimal digits`, value);
 }
 
 /** An array of at most `max` positions. */
 export function arrayAt(frame: WireArray, position: number, name: string, max: number): WireArray {
   const value = frame[position];
   if (Array.isArray(value) && value.length <= max) return value as WireArray;
-  return refuse(position, name, `an array of at most ${max}`, value);
+  return rejectField(position, name, `an array of at most ${max}`, value);
 }
 
 /** A flat list of at most `itemsMax` items, each taking `itemPositions` consecutive positions. */
@@ -92,7 +92,7 @@ export function listAt(
 ): WireArray {
   const positions = arrayAt(frame, position, name, itemPositions * itemsMax);
   if (positions.length % itemPositions === 0) return positions;
-  return refuse(position, name, `an array of ${itemPositions} positions for each item`, positions);
+  return rejectField(position, name, `an array of ${itemPositions} positions for each item`, positions);
 }
 
 /** Whether `text` is 1 .. `max` printable ASCII characters. */
@@ -106,7 +106,7 @@ function isPrintableAscii(text: string, max: number): boolean {
 }
 
 /** Throws `PROTOCOL`, naming the position, the field, and the expected and actual value. */
-export function refuse(position: number, name: string, expected: string, value: unknown): never {
+export function rejectField(position: number, name: string, expected: string, value: unknown): never {
   const message = `position ${position} (${name}) must be ${expected}, not ${describe(value)}`;
   throw new KvorumError('PROTOCOL', message, { details: { position, field: name } });
 }

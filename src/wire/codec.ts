@@ -1,5 +1,5 @@
 // The msgpack layer shared by all protocols, with the only msgpackr instance. It unpacks only bytes that
-// passed `scan`, and never returns bytes that a later call overwrites or that pin a larger buffer. Encoding
+// passed `validateMsgpack`, and never returns bytes that a later call overwrites or that pin a larger buffer. Encoding
 // enforces the receiver's limits: a message that can never be accepted must fail at the sender rather than
 // close the connection on every retry.
 
@@ -7,7 +7,7 @@ import { RESET_BUFFER_MODE, Packr } from 'msgpackr/pack';
 import { asBuffer, pooledCopy } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { wireLimits } from './limits.js';
-import { scan } from './scan.js';
+import { validateMsgpack } from './msgpack-validator.js';
 import { describe, type WireArray, type WireFrame, type WireValue } from './values.js';
 
 // Positional arrays without msgpackr records, so the bytes depend only on the value and not on earlier calls.
@@ -41,7 +41,7 @@ export function packValue(value: WireValue): Uint8Array {
  * `bytes`.
  */
 export function unpackArray(bytes: Uint8Array): WireArray {
-  scan(bytes);
+  validateMsgpack(bytes);
   let value: unknown;
   try {
     value = packr.unpack(asBuffer(bytes));
@@ -134,7 +134,7 @@ function checkSize(size: number, max: number, unit: string): void {
   throw new KvorumError('TOO_LARGE', message, { details: { size, max, unit } });
 }
 
-/** Values in a frame, itself included, as `scan` counts them. */
+/** Values in a frame, itself included, as `validateMsgpack` counts them. */
 function countValues(frame: WireFrame): number {
   let values = 1 + frame.length;
   for (const value of frame) {

@@ -4,7 +4,7 @@
 
 import { fromByteString, toByteString, type ByteString } from '../base/bytes.js';
 import { assert } from '../base/assert.js';
-import { wordsByNumber } from '../base/words.js';
+import { namesByCode } from '../base/enum-codes.js';
 import type { NodeId } from '../base/env.js';
 import { kvLimits } from '../kv/commands.js';
 import { arrayAt, asciiAt, booleanAt, bytesAt, checkArity, hexAt, keyAt, listAt } from './checks.js';
@@ -65,7 +65,7 @@ export const rangeBound: Field<ByteString> = byteString(fieldLimits.rangeBoundBy
 /** Free text. The sender truncates it to `max` characters. */
 export function text(max: number): Field<string> {
   return {
-    write: (words) => words.slice(0, max),
+    write: (names) => names.slice(0, max),
     read: (frame, position, name) => textAt(frame, position, name, max),
   };
 }
@@ -99,13 +99,13 @@ export const clusterIdOrEmpty: Field<string> = {
 };
 
 /** A string enum, sent as its numeric code. The codes must be consecutive from 0. */
-export function word<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
-  const words = wordsByNumber(numbers);
-  const isDense = words.length === Object.keys(numbers).length && !words.includes(undefined as never);
+export function enumOf<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
+  const names = namesByCode(numbers);
+  const isDense = names.length === Object.keys(numbers).length && !names.includes(undefined as never);
   assert(isDense, `the codes of an enum must be 0, 1, 2 and so on: ${Object.keys(numbers).join(', ')}`);
   return {
     write: (name) => numbers[name],
-    read: (frame, position, name) => words[uintAt(frame, position, name, words.length - 1)] as W,
+    read: (frame, position, name) => names[uintAt(frame, position, name, names.length - 1)] as W,
   };
 }
 

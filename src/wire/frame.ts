@@ -1,7 +1,7 @@
 // Frame declarations. A frame's number, kind and ordered fields define its type, arity, encoder and
 // validating decoder. Numbers and positions never change their meaning within a protocol version. A hot frame
-// may add a hand-written codec (`byHand`), or a fast path that reads and writes message bytes directly
-// (`directly`). Both must behave exactly like the declaration.
+// may add a hand-written codec (`withCustomCodec`), or a fast path that reads and writes message bytes directly
+// (`withFastPath`). Both must behave exactly like the declaration.
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
@@ -16,13 +16,13 @@ import type { WireArray, WireFrame, WireValue } from './values.js';
  * A frame's fast path, which skips the intermediate array. Both functions handle the bytes after the frame
  * number.
  */
-export interface Direct<T> {
+export interface FastPath<T> {
   /** Must produce the same bytes as the declaration. */
   readonly write: (into: MessageWriter, frame: T) => void;
-  /** If the reader sets `isOdd`, the result is discarded and the generic decoder runs instead. */
+  /** If the reader sets `needsFallback`, the result is discarded and the generic decoder runs instead. */
   readonly read: (from: MessageReader) => T;
   /** Whether `write` supports this frame; `undefined` if it supports all. */
-  readonly takes: ((frame: T) => boolean) | undefined;
+  readonly supports: ((frame: T) => boolean) | undefined;
 }
 
 export interface Frame<T extends Kinded> {
@@ -36,7 +36,7 @@ export interface Frame<T extends Kinded> {
   readonly decode: (positions: WireArray) => T;
   /** The generic declaration of a frame that has a hand-written codec. */
   readonly declared?: Frame<T>;
-  readonly direct?: Direct<T>;
+  readonly fastPath?: FastPath<T>;
 }
 
 export interface Kinded {
@@ -74,13 +74,16 @@ export function frame<K extends string, F extends Fields>(
   };
 }
 
-type Grown<T, L extends Fields> = Flat<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
+type Extended<T, L extends Fields> = Flat<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
 
 /**
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
  * so older receivers can still read the frame without them.
  */
-export function grown<T extends Kinded, L extends Fields>(declared: Frame<T>, later: L): Frame<Grown<T, L>> {
+export function extended<T extends Kinded, L extends Fields>(
+  declared: Frame<T>,
+  later: L,
+): Frame<Extended<T, L>> {
   const names = Object.keys(later);
   const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as Field<unknown>)]));
   const { width, push } = row('', fields);
@@ -88,7 +91,7 @@ export function grown<T extends Kinded, L extends Fields>(declared: Frame<T>, la
   const { number, kind, arity, encode, decode } = declared;
   const byDeclaration = declared.declared;
   return {
-    ...(byDeclaration === undefined ? {} : { declared: grown(byDeclaration, later) }),
+    ...(byDeclaration === undefined ? {} : { declared: extended(byDeclaration, later) }),
     number,
     kind,
     arity,
@@ -99,18 +102,19 @@ export function grown<T extends Kinded, L extends Fields>(declared: Frame<T>, la
       return positions;
     },
     decode: (positions) => {
-      const hasGrown = positions.length === arity + width && positions.slice(arity).some(isSomething);
-      if (!hasGrown) return decode(positions) as unknown as Grown<T, L>;
+      const isExtended = positions.length === arity + width && positions.slice(arity).some(isPresent);
+      if (!isExtended) return decode(positions) as unknown as Extended<T, L>;
       const first = decode(positions.slice(0, arity));
-      return read({ ...first } as unknown as Record<string, unknown>, positions, arity) as unknown as Grown<
-        T,
-        L
-      >;
+      return read(
+        { ...first } as unknown as Record<string, unknown>,
+        positions,
+        arity,
+      ) as unknown as Extended<T, L>;
     },
   };
 }
 
-function isSomething(position: unknown): boolean {
+function isPresent(position: unknown): boolean {
   return position !== null;
 }
 
@@ -154,7 +158,7 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
 }
 
 /** Gives a hot frame a hand-written codec. `decode` is called with an array of the declared arity. */
-export function byHand<T extends Kinded>(
+export function withCustomCodec<T extends Kinded>(
   declared: Frame<T>,
   encode: (frame: NoInfer<T>) => WireFrame,
   decode: (positions: WireArray) => NoInfer<T>,
@@ -172,13 +176,13 @@ export function byHand<T extends Kinded>(
 }
 
 /** Gives a hot frame a fast path. Unusual input falls back to the declaration. */
-export function directly<T extends Kinded>(
+export function withFastPath<T extends Kinded>(
   declared: Frame<T>,
   write: (into: MessageWriter, frame: NoInfer<T>) => void,
   read: (from: MessageReader) => NoInfer<T>,
-  takes?: (frame: NoInfer<T>) => boolean,
+  supports?: (frame: NoInfer<T>) => boolean,
 ): Frame<T> {
-  return { ...declared, direct: { write, read, takes } };
+  return { ...declared, fastPath: { write, read, supports } };
 }
 
 /** One declaration for each kind of a union. */
@@ -190,7 +194,7 @@ export type FrameTable<T extends Kinded> = {
 export interface FrameEncoder<T extends Kinded> {
   readonly encode: (frame: T) => WireFrame;
   /** Returns false and writes nothing if the frame has no fast path. */
-  readonly writeDirectly: (into: MessageWriter, frame: T) => boolean;
+  readonly writeFast: (into: MessageWriter, frame: T) => boolean;
 }
 
 /** Adds the decoder, which dispatches on the frame number. */
@@ -198,7 +202,7 @@ export interface FrameCodec<T extends Kinded> extends FrameEncoder<T> {
   /** `undefined` when position 0 is not the number of a frame of the union. */
   readonly decode: (positions: WireArray) => T | undefined;
   /** Returns `undefined` if the frame needs the generic `decode`. */
-  readonly readDirectly: (from: MessageReader) => T | undefined;
+  readonly readFast: (from: MessageReader) => T | undefined;
 }
 
 export function frameCodec<T extends Kinded>(table: FrameTable<T>): FrameCodec<T> {
@@ -215,20 +219,20 @@ export function frameCodec<T extends Kinded>(table: FrameTable<T>): FrameCodec<T
       const number = positions[0];
       return typeof number === 'number' ? byNumber[number]?.decode(positions) : undefined;
     },
-    writeDirectly: (into, given) => {
-      const { direct, arity, number } = byKind[given.kind] as Frame<T>;
-      if (direct === undefined || direct.takes?.(given) === false) return false;
+    writeFast: (into, given) => {
+      const { fastPath, arity, number } = byKind[given.kind] as Frame<T>;
+      if (fastPath === undefined || fastPath.supports?.(given) === false) return false;
       into.array(arity);
       into.uint(number);
-      direct.write(into, given);
+      fastPath.write(into, given);
       return true;
     },
-    readDirectly: (from) => {
+    readFast: (from) => {
       const arity = from.array();
       const declared = byNumber[from.uint()];
-      if (declared?.direct === undefined || declared.arity !== arity) return undefined;
-      const found = declared.direct.read(from);
-      return from.isOdd ? undefined : found;
+      if (declared?.fastPath === undefined || declared.arity !== arity) return undefined;
+      const found = declared.fastPath.read(from);
+      return from.needsFallback ? undefined : found;
     },
   };
 }

@@ -1,16 +1,16 @@
 // The fast-path msgpack reader, which decodes hot frames directly from a message's bytes. It handles only the
-// encoding that kvorum's own senders produce. On anything else it sets `isOdd`: the results are discarded,
+// encoding that kvorum's own senders produce. On anything else it sets `needsFallback`: the results are discarded,
 // and the generic decoder accepts the message or reports the error. It must never accept what a declaration
 // rejects, or decode it differently.
 
 import { asBuffer, type ByteString } from '../base/bytes.js';
 import { wireLimits } from './limits.js';
 
-const nothing = Buffer.alloc(0);
+const empty = Buffer.alloc(0);
 
 export class MessageReader {
-  isOdd = false;
-  private bytes: Buffer = nothing;
+  needsFallback = false;
+  private bytes: Buffer = empty;
   private at = 0;
   /** The elements of all arrays so far, counted as `scan` does. */
   private elements = 0;
@@ -20,26 +20,26 @@ export class MessageReader {
     this.bytes = asBuffer(bytes);
     this.at = 0;
     this.elements = 1;
-    this.isOdd = false;
+    this.needsFallback = false;
   }
 
   /** Returns whether the whole message was read on the fast path. */
   end(): boolean {
-    const isWhole = !this.isOdd && this.at === this.bytes.length;
-    this.bytes = nothing;
-    return isWhole;
+    const isComplete = !this.needsFallback && this.at === this.bytes.length;
+    this.bytes = empty;
+    return isComplete;
   }
 
   /** The length of an array, whose values follow. */
   array(): number {
     const length = this.arrayLength();
     this.elements += length;
-    return this.elements <= wireLimits.elementsMax ? length : this.odd();
+    return this.elements <= wireLimits.elementsMax ? length : this.fallBack();
   }
 
   boolean(): boolean {
     const token = this.bytes[this.at++];
-    if (token !== 0xc2 && token !== 0xc3) this.odd();
+    if (token !== 0xc2 && token !== 0xc3) this.fallBack();
     return token === 0xc3;
   }
 
@@ -53,7 +53,7 @@ export class MessageReader {
   /** An integer `min` .. `max`; without bounds 0 .. 2^53-1. */
   uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): number {
     const value = this.anyUint();
-    return value >= min && value <= max ? value : this.odd();
+    return value >= min && value <= max ? value : this.fallBack();
   }
 
   /** `min` .. `max` bytes; a view into the message. */
@@ -67,8 +67,8 @@ export class MessageReader {
     return this.bytes.toString('latin1', this.at, (this.at += length));
   }
 
-  odd(): number {
-    this.isOdd = true;
+  fallBack(): number {
+    this.needsFallback = true;
     return 0;
   }
 
@@ -76,7 +76,7 @@ export class MessageReader {
     const token = this.bytes[this.at++] ?? 0;
     if (token >= 0x90 && token < 0xa0) return token - 0x90;
     if (token === 0xdc) return this.number(2);
-    return token === 0xdd ? this.number(4) : this.odd();
+    return token === 0xdd ? this.number(4) : this.fallBack();
   }
 
   private anyUint(): number {
@@ -86,11 +86,11 @@ export class MessageReader {
     if (token === 0xcc) return this.number(1);
     if (token === 0xcd) return this.number(2);
     if (token === 0xce) return this.number(4);
-    if (token !== 0xcb || this.at + 8 > this.bytes.length) return this.odd();
+    if (token !== 0xcb || this.at + 8 > this.bytes.length) return this.fallBack();
     const value = this.bytes.readDoubleBE(this.at);
     this.at += 8;
     // Normalizes -0 to 0, as `uintAt` does.
-    return Number.isSafeInteger(value) ? value + 0 : this.odd();
+    return Number.isSafeInteger(value) ? value + 0 : this.fallBack();
   }
 
   private binaryLength(max: number, min: number): number {
@@ -99,13 +99,13 @@ export class MessageReader {
     if (token === 0xc4) length = this.number(1);
     else if (token === 0xc5) length = this.number(2);
     else if (token === 0xc6) length = this.number(4);
-    else return this.odd();
-    return length >= min && length <= max && this.at + length <= this.bytes.length ? length : this.odd();
+    else return this.fallBack();
+    return length >= min && length <= max && this.at + length <= this.bytes.length ? length : this.fallBack();
   }
 
   private number(size: 1 | 2 | 4): number {
     const { bytes, at } = this;
-    if (at + size > bytes.length) return this.odd();
+    if (at + size > bytes.length) return this.fallBack();
     this.at += size;
     if (size === 1) return bytes[at] as number;
     const high = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);

@@ -74,7 +74,7 @@ export class MessageWriter {
 
   /** Writes an array header. The values follow. */
   array(length: number): void {
-    this.room(headerBytesMax);
+    this.reserve(headerBytesMax);
     const { buffer } = this;
     if (length < 16) {
       buffer[this.end++] = 0x90 | length;
@@ -88,18 +88,18 @@ export class MessageWriter {
   }
 
   boolean(value: boolean): void {
-    this.room(1);
+    this.reserve(1);
     this.buffer[this.end++] = value ? 0xc3 : 0xc2;
   }
 
   nil(): void {
-    this.room(1);
+    this.reserve(1);
     this.buffer[this.end++] = 0xc0;
   }
 
   /** An integer 0 .. 2^53-1. */
   uint(value: number): void {
-    this.room(9);
+    this.reserve(9);
     const { buffer } = this;
     if (value < 0x80) {
       buffer[this.end++] = value;
@@ -126,7 +126,7 @@ export class MessageWriter {
       return;
     }
     this.beginBinary(value.length);
-    this.room(value.length);
+    this.reserve(value.length);
     this.buffer.set(value, this.end);
     this.end += value.length;
   }
@@ -143,7 +143,7 @@ export class MessageWriter {
 
   byteString(value: ByteString): void {
     this.beginBinary(value.length);
-    this.room(value.length);
+    this.reserve(value.length);
     this.end = writeByteString(this.buffer, this.end, value);
   }
 
@@ -176,7 +176,7 @@ export class MessageWriter {
 
   /** Writes the header of a binary of `length` bytes. */
   private beginBinary(length: number): void {
-    this.room(headerBytesMax);
+    this.reserve(headerBytesMax);
     const { buffer } = this;
     if (length < 0x100) {
       buffer[this.end++] = 0xc4;
@@ -191,7 +191,7 @@ export class MessageWriter {
     }
   }
 
-  private room(bytes: number): void {
+  private reserve(bytes: number): void {
     if (this.end + bytes <= this.buffer.length) return;
     const larger = Buffer.allocUnsafeSlow(2 * (this.end + bytes));
     this.buffer.copy(larger, 0, 0, this.end);

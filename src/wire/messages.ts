@@ -67,7 +67,7 @@ function writeMessages<T extends Kinded>(
   writer.begin();
   for (let i = 0; i < frames.length; i++) {
     const before = writer.at;
-    if (!codec.writeDirectly(writer, frames[i] as T)) return undefined;
+    if (!codec.writeFast(writer, frames[i] as T)) return undefined;
     if (i === first || (writer.bytes <= bytesMax && i - first < framesMax)) continue;
     messages.push(writer.take(i - first, before));
     first = i;
@@ -82,7 +82,7 @@ function readMessage<T extends Kinded>(bytes: Uint8Array, codec: FrameCodec<T>):
   const count = reader.array();
   const frames: T[] = [];
   for (let i = 0; i < count && count <= framesMax; i++) {
-    const frame = codec.readDirectly(reader);
+    const frame = codec.readFast(reader);
     if (frame === undefined) break;
     frames.push(frame);
   }

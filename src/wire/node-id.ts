@@ -21,7 +21,7 @@ const digitsLength = 8;
  * The id of a member that reuses an earlier member's name: the name followed by the first digits of its
  * instance id.
  */
-export function idAfterOther(name: string, instanceId: string): string {
+export function suffixedId(name: string, instanceId: string): string {
   const digits = `.${instanceId.slice(0, digitsLength)}`;
   return name.slice(0, fieldLimits.nodeIdLengthMax - digits.length) + digits;
 }
@@ -30,5 +30,5 @@ export function idAfterOther(name: string, instanceId: string): string {
 export function isInstanceOf(nodeId: string, name: string): boolean {
   if (nodeId === name) return true;
   const digits = nodeId.slice(-digitsLength);
-  return /^[0-9a-f]{8}$/.test(digits) && nodeId === idAfterOther(name, digits);
+  return /^[0-9a-f]{8}$/.test(digits) && nodeId === suffixedId(name, digits);
 }

@@ -4,16 +4,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
-import { BackupPacker } from '../../src/backup/packer.js';
+import { BackupCompressor } from '../../src/backup/compressor.js';
 import { KvorumError } from '../../src/base/errors.js';
-import type { SavedPart, SavedVersion } from '../../src/kv/saved/types.js';
+import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { backupOf, header, partsOf, versionsIn, versionsOf } from './samples.js';
 
 const noBytes = new Uint8Array(0);
-const moments = [{ revision: 3, clusterTimeMs: 1_000, wallTimeMs: 2_000, supersededBytes: 64 }];
+const revisionTimes = [{ revision: 3, clusterTimeMs: 1_000, wallTimeMs: 2_000, supersededBytes: 64 }];
 
 async function packedOf(plain: Buffer, sliceBytes = Infinity): Promise<Buffer> {
-  const [decoder, packer] = [new BackupDecoder(), new BackupPacker()];
+  const [decoder, packer] = [new BackupDecoder(), new BackupCompressor()];
   const packed: Uint8Array[] = [];
   for (let at = 0; at < plain.length; at += sliceBytes) {
     for (const frame of decoder.check(plain.subarray(at, at + sliceBytes)))
@@ -43,7 +43,7 @@ const deletion = (revision: number, key: string): SavedVersion => ({
 const small: readonly SavedPart[] = [
   { kind: 'versions', versions: [put(1, 'a', '{"name":"Ada"}'.repeat(30)), put(2, 'b', '1')] },
   { kind: 'versions', versions: [deletion(3, 'b')] },
-  { kind: 'moments', moments },
+  { kind: 'moments', moments: revisionTimes },
 ];
 
 /** The code of what is thrown; `whole` when nothing is. */
@@ -67,12 +67,12 @@ describe('a backup', () => {
         const parts: SavedPart[] = [
           { kind: 'versions', versions: all.slice(0, cut) },
           { kind: 'versions', versions: all.slice(cut) },
-          { kind: 'moments', moments },
+          { kind: 'moments', moments: revisionTimes },
         ];
         const found = partsOf(backupOf(parts), slice);
         expect(found[0]).toEqual({ kind: 'header', header });
         expect(versionsIn(found)).toEqual(all.map((one) => ({ ...one, value: new Uint8Array(one.value) })));
-        expect(found.at(-2)).toEqual({ kind: 'moments', moments });
+        expect(found.at(-2)).toEqual({ kind: 'moments', moments: revisionTimes });
         const deletions = all.filter(({ deleted }) => deleted).length;
         expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
       },
@@ -159,7 +159,7 @@ test('versions that no store can hold are rejected despite valid checksums', () 
     [{ kind: 'versions', versions: [put(1, 'k'.repeat(4_097), '')] }],
     [{ kind: 'versions', versions: [{ ...put(1, 'a', ''), value: new Uint8Array(1_048_577) }] }],
     [
-      { kind: 'moments', moments },
+      { kind: 'moments', moments: revisionTimes },
       { kind: 'versions', versions: [put(1, 'a', '')] },
     ],
   ];

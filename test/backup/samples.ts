@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { BackupDecoder, type BackupPart } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';
-import type { SavedPart, SavedVersion } from '../../src/kv/saved/types.js';
+import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 
 export const header: BackupHeader = {
   clusterId: 'b'.repeat(32),

@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { currentLeader, endAll } from '../e2e/processes.js';
+import { currentLeader, cleanUpAll } from '../e2e/processes.js';
 import { checkOut, startBuild, type Build } from './builds.js';
 import { median } from './ratios.js';
 
@@ -57,16 +57,16 @@ try {
     // The first round writes the keys and warms up the JIT.
     for (let round = 0; round <= rounds; round++) {
       for (const [at, build] of builds.entries()) {
-        const figures = await measure(build, operation);
-        if (round > 0) runs[at]?.push(figures);
+        const stats = await measure(build, operation);
+        if (round > 0) runs[at]?.push(stats);
       }
     }
     const rows = runs.map((ofBuild, at) => [
       names[at] ?? '',
-      ...parts.map((_, part) => median(ofBuild.map((figures) => figures[part] ?? NaN)).toFixed(1)),
+      ...parts.map((_, part) => median(ofBuild.map((stats) => stats[part] ?? NaN)).toFixed(1)),
     ]);
     console.log(alignColumns([[`${operation}, µs`, ...parts], ...rows], [1, 2, 3, 4, 5]).join('\n'));
   }
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

@@ -9,22 +9,22 @@ import { defined } from '../../src/base/assert.js';
 import type { NodeProcess } from '../../src/cli/bench/processes.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type * as library from '../../src/client/index.js';
-import { onEnd, startProgram, temporaryFolder } from '../e2e/processes.js';
-import { patienceMs, until } from '../waiting.js';
+import { onCleanup, startProgram, temporaryDirectory } from '../e2e/processes.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import { connectionCount, loadedFromHere, type System } from './systems.js';
 
 /** Checks out a commit into its own directory and builds it. */
 export function checkOut(commit: string): string {
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const run = (command: string, ...given: string[]): Buffer =>
-    execFileSync(command, given, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+    execFileSync(command, given, { cwd: directory, stdio: ['ignore', 'pipe', 'inherit'] });
   run('git', 'clone', '--quiet', '--shared', '--no-checkout', process.cwd(), '.');
   run('git', 'checkout', '--quiet', '--detach', commit);
-  const isSame = readFileSync('package-lock.json').equals(readFileSync(join(folder, 'package-lock.json')));
-  if (isSame) symlinkSync(join(process.cwd(), 'node_modules'), join(folder, 'node_modules'));
+  const isSame = readFileSync('package-lock.json').equals(readFileSync(join(directory, 'package-lock.json')));
+  if (isSame) symlinkSync(join(process.cwd(), 'node_modules'), join(directory, 'node_modules'));
   else run('npm', 'ci', '--ignore-scripts', '--silent');
   run('npm', 'run', 'build', '--silent');
-  return folder;
+  return directory;
 }
 
 export interface Build {
@@ -35,23 +35,32 @@ export interface Build {
 
 /** Starts three nodes from the built tree in `build`. */
 export async function startBuild(build: string): Promise<Build> {
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const members = (await freePorts(3)).map((port, at) => ({
     id: `n${at + 1}`,
     address: `127.0.0.1:${port}`,
   }));
-  const file = join(folder, 'cluster.json');
+  const file = join(directory, 'cluster.json');
   writeFileSync(file, JSON.stringify({ members }));
   const processes = members.map(({ id }) => {
-    const flags = ['--cluster', file, '--node', id, '--data-dir', join(folder, id), '--log-level', 'error'];
+    const flags = [
+      '--cluster',
+      file,
+      '--node',
+      id,
+      '--data-dir',
+      join(directory, id),
+      '--log-level',
+      'error',
+    ];
     const { child } = startProgram(process.execPath, [resolve(build, 'bin/kvorum.js'), 'start', ...flags]);
     return { id, pid: child.pid ?? 0 };
   });
   const path = pathToFileURL(resolve(build, 'dist/client/index.js'));
   const { connect } = (await import(path.href)) as typeof library;
-  const options = { endpoints: members.map(({ address }) => address), timeoutMs: patienceMs };
+  const options = { endpoints: members.map(({ address }) => address), timeoutMs: waitTimeoutMs };
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connect(options)));
-  for (const client of connections) onEnd(() => client.close());
+  for (const client of connections) onCleanup(() => client.close());
   const client = defined(connections[0], 'the first connection');
   await until(() => client.put('ready', ''), `the cluster of ${build} to serve`);
   return { open: loadedFromHere(connections, processes), processes, client };

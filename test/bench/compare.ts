@@ -13,12 +13,12 @@ import { parseArgs } from 'node:util';
 import type { Workload } from '../../src/cli/bench/load.js';
 import { integerListParser, integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { endAll } from '../e2e/processes.js';
+import { cleanUpAll } from '../e2e/processes.js';
 import { checkOut, startBuild } from './builds.js';
-import { besideItself, median, type Beside } from './ratios.js';
-import type { Figures } from './systems.js';
+import { compareWithBaseline, median, type BaselineComparison } from './ratios.js';
+import type { Stats } from './systems.js';
 
-type Measure = (workload: Workload) => Promise<Figures>;
+type Measure = (workload: Workload) => Promise<Stats>;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -65,14 +65,14 @@ async function compare(commit: string): Promise<string[]> {
   for (const workload of workloads) {
     console.error(nameOf(workload));
     const before = [await measureEarlier(workload)];
-    const now: Figures[] = [];
+    const now: Stats[] = [];
     for (let round = 1; round <= rounds; round++) {
       now.push(await measureNow(workload));
       before.push(await measureEarlier(workload));
     }
-    const beside = (field: keyof Figures): Beside => {
-      const of = (figures: Figures): number => figures[field];
-      return besideItself(before.map(of), now.map(of));
+    const beside = (field: keyof Stats): BaselineComparison => {
+      const of = (stats: Stats): number => stats[field];
+      return compareWithBaseline(before.map(of), now.map(of));
     };
     const p50 = median(beside('p50Ms').ratios).toFixed(2);
     rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50]);
@@ -81,7 +81,7 @@ async function compare(commit: string): Promise<string[]> {
   return alignColumns([[...head, 'p50'], ...rows], [1, 2, 3, 4, 5, 6]);
 }
 
-function cells({ ratios, own }: Beside): string[] {
+function cells({ ratios, own }: BaselineComparison): string[] {
   const numbers = [
     median(ratios),
     Math.min(...ratios),
@@ -116,5 +116,5 @@ const [commit] = positionals;
 try {
   console.log((await (commit === undefined ? compareWorkloads() : compare(commit))).join('\n'));
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

@@ -7,7 +7,7 @@
 import { parseArgs } from 'node:util';
 import type { Kvorum, Queue } from '../../src/client/index.js';
 import { RequestCounts } from '../client/request-counts.js';
-import { connectTo, endAll, startCluster } from '../e2e/processes.js';
+import { connectTo, cleanUpAll, startCluster } from '../e2e/processes.js';
 import { until } from '../waiting.js';
 
 const { values } = parseArgs({
@@ -76,7 +76,7 @@ function compared(few = NaN, many = NaN): string {
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 try {
   const { cluster, client: producer } = await startCluster();
@@ -99,5 +99,5 @@ try {
     }
   }
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 import type { Workload } from '../../src/cli/bench/load.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { connect } from '../../src/client/index.js';
-import { connectTo, currentLeader, endAll, startCluster } from '../e2e/processes.js';
+import { connectTo, currentLeader, cleanUpAll, startCluster } from '../e2e/processes.js';
 import { aWhile, until } from '../waiting.js';
 import { median } from './ratios.js';
 import { loadedFromHere, openEtcdLoad, startEtcdMembers, type Limits, type System } from './systems.js';
@@ -30,12 +30,12 @@ interface Large extends Pick<System, 'name' | 'open'> {
   leader(): Promise<number>;
   revision(): Promise<number>;
   /** Resolves when the nodes have exited. */
-  kill(places: readonly number[]): Promise<unknown>;
-  start(places: readonly number[]): unknown;
+  kill(nodeIndexes: readonly number[]): Promise<unknown>;
+  start(nodeIndexes: readonly number[]): unknown;
   /** One attempt at a linearizable read served by this node. */
-  read(place: number): Promise<unknown>;
+  read(nodeIndex: number): Promise<unknown>;
   /** One attempt at a write through this node, which must be running. */
-  write(place: number): Promise<unknown>;
+  write(nodeIndex: number): Promise<unknown>;
 }
 
 async function largeKvorum(): Promise<Large> {
@@ -48,10 +48,10 @@ async function largeKvorum(): Promise<Large> {
     pids: () => ids.map((id) => cluster.pid(id) ?? 0),
     leader: async () => ids.indexOf(await currentLeader(client)),
     revision: async () => (await client.getWithRevision('probe')).revision,
-    kill: (places) => Promise.all(places.map((at) => cluster.kill(ids[at] ?? ''))),
-    start: (places) => places.forEach((at) => cluster.start(ids[at] ?? '')),
-    async read(place) {
-      const endpoints = cluster.endpoints.slice(place, place + 1);
+    kill: (nodeIndexes) => Promise.all(nodeIndexes.map((at) => cluster.kill(ids[at] ?? ''))),
+    start: (nodeIndexes) => nodeIndexes.forEach((at) => cluster.start(ids[at] ?? '')),
+    async read(nodeIndex) {
+      const endpoints = cluster.endpoints.slice(nodeIndex, nodeIndex + 1);
       await using own = await connect({ endpoints, endpointsOnly: true, lazy: true });
       await own.get('probe', { readFrom: 'nearest', timeoutMs: tryMs });
     },
@@ -63,8 +63,8 @@ async function largeEtcd(): Promise<Large> {
   const members = await startEtcdMembers();
   let { processes } = members;
   const pids = (): number[] => processes.map(({ pid }) => pid);
-  const status = (place: number): Promise<EtcdAnswer> =>
-    until(() => askEtcd(place, 'maintenance/status'), 'the status of etcd');
+  const status = (nodeIndex: number): Promise<EtcdResponse> =>
+    until(() => requestEtcd(nodeIndex, 'maintenance/status'), 'the status of etcd');
   return {
     name: `etcd ${members.version}`,
     open: (workload) => openEtcdLoad([], workload, keys),
@@ -74,27 +74,27 @@ async function largeEtcd(): Promise<Large> {
       return answers.findIndex(({ header, leader }) => header.member_id === leader);
     },
     revision: async () => Number((await status(0)).header.revision),
-    kill(places) {
-      const killed = pids().filter((_, at) => places.includes(at));
+    kill(nodeIndexes) {
+      const killed = pids().filter((_, at) => nodeIndexes.includes(at));
       for (const pid of killed) process.kill(pid, 'SIGKILL');
       return until(() => killed.every(hasEnded), 'the end of etcd');
     },
-    start: async (places) => (processes = await members.startAgain(places)),
-    read: (place) => askEtcd(place, 'kv/range', { key: btoa('probe') }),
-    write: (place) => askEtcd(place, 'kv/put', { key: btoa('probe') }),
+    start: async (nodeIndexes) => (processes = await members.startAgain(nodeIndexes)),
+    read: (nodeIndex) => requestEtcd(nodeIndex, 'kv/range', { key: btoa('probe') }),
+    write: (nodeIndex) => requestEtcd(nodeIndex, 'kv/put', { key: btoa('probe') }),
   };
 }
 
-interface EtcdAnswer {
+interface EtcdResponse {
   readonly header: { readonly member_id: string; readonly revision: string };
   readonly leader?: string;
 }
 
-async function askEtcd(place: number, call: string, request: object = {}): Promise<EtcdAnswer> {
+async function requestEtcd(nodeIndex: number, call: string, request: object = {}): Promise<EtcdResponse> {
   const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(tryMs) };
-  const response = await fetch(`http://127.0.0.1:${place + 1}2379/v3/${call}`, options);
+  const response = await fetch(`http://127.0.0.1:${nodeIndex + 1}2379/v3/${call}`, options);
   if (!response.ok) throw new Error(await response.text());
-  return (await response.json()) as EtcdAnswer;
+  return (await response.json()) as EtcdResponse;
 }
 
 /** Whether the process has exited. A zombie has. */
@@ -152,22 +152,22 @@ async function loadAll(system: Large): Promise<Record<string, number>> {
 }
 
 async function oneRound(system: Large): Promise<Record<string, number>> {
-  const figures: Record<string, number> = {};
+  const stats: Record<string, number> = {};
   for (const clients of [1_000, 64]) {
     const rate = await putRate(system, { clients, distribution: 'uniform' }, { seconds: 6 }, { seconds: 4 });
-    figures[`uniform puts per second, ${clients} clients`] = rate;
+    stats[`uniform puts per second, ${clients} clients`] = rate;
   }
   const leader = await system.leader();
   const killing = system.kill([leader]);
-  figures['leader killed until a write, ms'] = await msUntil(() => system.write((leader + 1) % 3));
+  stats['leader killed until a write, ms'] = await msUntil(() => system.write((leader + 1) % 3));
   await killing;
   await system.start([leader]);
-  figures['one node started until a read, ms'] = await msUntil(() => system.read(leader));
+  stats['one node started until a read, ms'] = await msUntil(() => system.read(leader));
   await system.kill(all);
   await system.start(all);
-  figures['all started until a read, ms'] = await msUntil(() => system.read(leader));
-  for (const place of all) await msUntil(() => system.read(place));
-  return figures;
+  stats['all started until a read, ms'] = await msUntil(() => system.read(leader));
+  for (const nodeIndex of all) await msUntil(() => system.read(nodeIndex));
+  return stats;
 }
 
 /** The medians, and the median of the per-pair ratios. */
@@ -180,7 +180,7 @@ function rowsOf(pairs: readonly (readonly Record<string, number>[])[]): string[]
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 try {
   const [kvorum, etcd] = [await largeKvorum(), await largeEtcd()];
@@ -190,5 +190,5 @@ try {
   const head = [`${keys} keys`, kvorum.name, etcd.name, 'ratio'];
   console.log(alignColumns([head, ...rowsOf([loaded]), ...rowsOf(rounds)], [1, 2, 3]).join('\n'));
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

@@ -12,7 +12,7 @@ export interface LeaseClients {
   readonly ttlMs: number;
 }
 
-export interface LeaseFigures {
+export interface LeaseStats {
   readonly lost: number;
   /** This process's CPU time since the previous stats request. */
   readonly processorMicroseconds: number;
@@ -37,11 +37,11 @@ async function keepAll({ endpoints, connections, leases, ttlMs }: LeaseClients):
   process.on('message', () => {
     const { user, system } = process.cpuUsage(used);
     used = process.cpuUsage();
-    const figures: LeaseFigures = {
+    const stats: LeaseStats = {
       lost: all.filter(({ signal }) => signal.aborted).length,
       processorMicroseconds: user + system,
     };
-    process.send?.(figures);
+    process.send?.(stats);
   });
   process.once('disconnect', () => process.exit());
   process.send?.('ready');

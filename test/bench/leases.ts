@@ -13,11 +13,11 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { localProcesses, memoryOf, ProcessorMeter, type NodeProcess } from '../../src/cli/bench/processes.js';
+import { localProcesses, memoryOf, CpuMeter, type NodeProcess } from '../../src/cli/bench/processes.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
-import { endAll, onEnd, startCluster } from '../e2e/processes.js';
+import { cleanUpAll, onCleanup, startCluster } from '../e2e/processes.js';
 import { aWhile } from '../waiting.js';
-import type { LeaseClients, LeaseFigures } from './lease-clients.js';
+import type { LeaseClients, LeaseStats } from './lease-clients.js';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -111,7 +111,7 @@ async function putRate(
   forSeconds = seconds,
   put = (id: string): Promise<unknown> => client.put(`load/${id}`, 'value'),
 ): Promise<readonly [number, number]> {
-  const meter = new ProcessorMeter(nodes);
+  const meter = new CpuMeter(nodes);
   const endMs = performance.now() + forSeconds * 1_000;
   let written = 0;
   const one = async (caller: number): Promise<void> => {
@@ -134,7 +134,7 @@ async function kept(bench: Bench): Promise<void> {
   };
   const path = fileURLToPath(new URL('lease-clients.ts', import.meta.url));
   const keeper = fork(path, [JSON.stringify(asked)], { execArgv: process.execArgv });
-  onEnd(() => keeper.kill('SIGKILL'));
+  onCleanup(() => keeper.kill('SIGKILL'));
   const answer = (): Promise<unknown> => new Promise((resolve) => keeper.once('message', resolve));
   await answer();
   await aWhile(ttlMs);
@@ -145,7 +145,7 @@ async function kept(bench: Bench): Promise<void> {
   await answer();
   const during = await putRate(bench, holdSeconds);
   keeper.send('figures');
-  const { lost, processorMicroseconds } = (await answer()) as LeaseFigures;
+  const { lost, processorMicroseconds } = (await answer()) as LeaseStats;
   keeper.disconnect();
   await aWhile(ttlMs + 2_000);
   const after = await putRate(bench);
@@ -192,10 +192,10 @@ const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 for (const [, part] of chosen) {
   const { cluster, client } = await startCluster();
   await part({ endpoints: cluster.endpoints, client, nodes: await localProcesses(client) });
-  await endAll();
+  await cleanUpAll();
 }

@@ -9,7 +9,7 @@
 import { parseArgs } from 'node:util';
 import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
 import type { Kvorum } from '../../src/client/index.js';
-import { endAll, startCluster, startCommand, untilSays } from '../e2e/processes.js';
+import { cleanUpAll, startCluster, startCommand, untilPrints } from '../e2e/processes.js';
 import { aWhile, until } from '../waiting.js';
 
 const { values } = parseArgs({
@@ -65,7 +65,7 @@ function lagsMsOf(written: readonly Seen[], mirrored: readonly Seen[]): number[]
 async function measure(): Promise<boolean> {
   const [{ client, environment }, target] = [await startCluster(), await startCluster()];
   const mirror = startCommand(['mirror', '--to', target.cluster.endpoints.join(), '--json'], { environment });
-  await untilSays(mirror, /"phase":"following"/);
+  await untilPrints(mirror, /"phase":"following"/);
   const mirrored: Seen[] = [];
   follow(target.client, mirrored).catch(console.error);
   const arrival = (all: readonly Seen[]): Promise<unknown> =>
@@ -87,6 +87,6 @@ async function measure(): Promise<boolean> {
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
-if (!(await measure().finally(endAll))) process.exitCode = 1;
+if (!(await measure().finally(cleanUpAll))) process.exitCode = 1;

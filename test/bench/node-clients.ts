@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { LoadClient } from '../../src/cli/bench/load.js';
-import { onEnd, temporaryFolder } from '../e2e/processes.js';
+import { onCleanup, temporaryDirectory } from '../e2e/processes.js';
 import { until } from '../waiting.js';
 import { connectionCount, loadedFromHere, startEtcdMembers, type System } from './systems.js';
 
 const clientPackages = ['etcd3@1.1.2', 'redis@6.4.0', '@nats-io/kv@3.4.0', '@nats-io/transport-node@3.5.0'];
-const clientsFolder = join(tmpdir(), 'kvorum-node-clients');
+const clientsDirectory = join(tmpdir(), 'kvorum-node-clients');
 
 /** etcd through `etcd3`, the client of most Node services that use it. */
 export async function startEtcdOfNode(): Promise<System> {
@@ -22,7 +22,7 @@ export async function startEtcdOfNode(): Promise<System> {
   const hosts = [1, 2, 3].map((node) => `127.0.0.1:${node}2379`);
   const connections = Array.from({ length: connectionCount }, (): LoadClient => {
     const client = new Etcd3({ hosts });
-    onEnd(() => client.close());
+    onCleanup(() => client.close());
     return {
       put: (key, value) => client.put(key).value(value).exec(),
       get: (key, { consistency }) =>
@@ -37,7 +37,7 @@ export async function startEtcdOfNode(): Promise<System> {
 export async function startRedis(): Promise<System> {
   const program = programOf('redis-server', 'REDIS_BIN');
   const flags = ['--port', '16379', '--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
-  const server = start(program, [...flags, '--dir', temporaryFolder()]);
+  const server = start(program, [...flags, '--dir', temporaryDirectory()]);
   const { createClient } = await load<{ createClient: (options: object) => RedisClient }>('redis');
   const connections = await Promise.all(
     Array.from({ length: connectionCount }, async (): Promise<LoadClient> => {
@@ -45,7 +45,7 @@ export async function startRedis(): Promise<System> {
       // The client retries by itself until the server listens.
       client.on('error', () => undefined);
       await client.connect();
-      onEnd(() => client.destroy());
+      onCleanup(() => client.destroy());
       return { put: (key, value) => client.set(key, value), get: (key) => client.get(key) };
     }),
   );
@@ -56,15 +56,15 @@ export async function startRedis(): Promise<System> {
 /** Three servers with three replicas of the bucket, each synced before responding. Gets may be stale. */
 export async function startNats(): Promise<System> {
   const program = programOf('nats-server', 'NATS_BIN');
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const routes = [1, 2, 3].map((node) => `nats://127.0.0.1:1624${node}`).join(', ');
   const servers = [1, 2, 3].map((node) => {
-    const config = join(folder, `n${node}.conf`);
+    const config = join(directory, `n${node}.conf`);
     writeFileSync(
       config,
       `server_name: n${node}
 listen: 127.0.0.1:1422${node}
-jetstream { store_dir: "${folder}/n${node}", sync_interval: always }
+jetstream { store_dir: "${directory}/n${node}", sync_interval: always }
 cluster { name: bench, listen: 127.0.0.1:1624${node}, routes: [${routes}] }
 `,
     );
@@ -77,7 +77,7 @@ cluster { name: bench, listen: 127.0.0.1:1624${node}, routes: [${routes}] }
   const connections: LoadClient[] = [];
   while (connections.length < connectionCount) {
     const connection = await connect({ servers: '127.0.0.1:14221', waitOnFirstConnect: true });
-    onEnd(() => connection.close());
+    onCleanup(() => connection.close());
     // The servers first have to find each other.
     const create = () => new Kvm(connection).create('bench', { replicas: 3, history: 1 });
     const bucket = await until(create, 'a bucket of NATS');
@@ -125,19 +125,19 @@ interface NatsBucket {
 }
 
 async function load<T>(name: string): Promise<T> {
-  if (!existsSync(join(clientsFolder, 'node_modules', name))) {
-    mkdirSync(clientsFolder, { recursive: true });
-    const flags = ['install', '--silent', '--no-audit', '--no-fund', '--prefix', clientsFolder];
+  if (!existsSync(join(clientsDirectory, 'node_modules', name))) {
+    mkdirSync(clientsDirectory, { recursive: true });
+    const flags = ['install', '--silent', '--no-audit', '--no-fund', '--prefix', clientsDirectory];
     execFileSync('npm', [...flags, ...clientPackages], { stdio: 'inherit' });
   }
-  const path = createRequire(join(clientsFolder, 'index.js')).resolve(name);
+  const path = createRequire(join(clientsDirectory, 'index.js')).resolve(name);
   return (await import(pathToFileURL(path).href)) as T;
 }
 
 /** Finds the program in the directory named by `variable`, or on PATH. */
 function programOf(name: string, variable: string): string {
-  const folder = process.env[variable];
-  const path = folder === undefined ? name : join(folder, name);
+  const directory = process.env[variable];
+  const path = directory === undefined ? name : join(directory, name);
   try {
     execFileSync(path, ['--version'], { stdio: 'ignore' });
     return path;
@@ -154,7 +154,7 @@ function versionOf(program: string): string {
 function start(program: string, flags: readonly string[]): ChildProcess {
   const child = spawn(program, flags, { stdio: 'ignore' });
   const ended = new Promise((resolve) => child.once('close', resolve));
-  onEnd(() => {
+  onCleanup(() => {
     child.kill();
     return ended;
   });

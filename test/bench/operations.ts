@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { memoryOf } from '../../src/cli/bench/processes.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { ChangingCluster, untilVoters } from '../e2e/changing-cluster.js';
-import { connectTo, currentLeader, endAll, runCommand, temporaryFolder } from '../e2e/processes.js';
+import { connectTo, currentLeader, cleanUpAll, runCommand, temporaryDirectory } from '../e2e/processes.js';
 import { aWhile, until } from '../waiting.js';
 
 const { values, positionals } = parseArgs({
@@ -41,7 +41,7 @@ interface Bench {
   readonly client: KvorumClient;
 }
 
-interface Figures {
+interface Stats {
   readonly seconds: number;
   readonly perSecond: number;
   readonly p99Ms: number;
@@ -55,7 +55,7 @@ async function putsDuring(
   { cluster, client }: Bench,
   action: () => Promise<unknown>,
   secondsMin = 0,
-): Promise<Figures> {
+): Promise<Stats> {
   const nodes = [...cluster.seats].map(([id, { command }]) => ({ id, pid: command.child.pid ?? 0 }));
   const before = new Map(memoryOf(nodes).map(({ id, rssAnonBytes }) => [id, rssAnonBytes]));
   const tookMs: number[] = [];
@@ -89,13 +89,13 @@ async function putsDuring(
 }
 
 /** Prints one line that compares puts during `action` with puts on the idle cluster before and after. */
-async function tell(bench: Bench, what: string, action: () => Promise<unknown>): Promise<void> {
-  const quietly = (): Promise<Figures> => putsDuring(bench, () => Promise.resolve(), seconds);
+async function report(bench: Bench, what: string, action: () => Promise<unknown>): Promise<void> {
+  const quietly = (): Promise<Stats> => putsDuring(bench, () => Promise.resolve(), seconds);
   const before = await quietly();
   const during = await putsDuring(bench, action);
   const after = await quietly();
   const part = (200 * during.perSecond) / (before.perSecond + after.perSecond);
-  const ms = (of: (figures: Figures) => number): string =>
+  const ms = (of: (stats: Stats) => number): string =>
     `${of(during).toFixed(0)} ms (${of(before).toFixed(0)} before, ${of(after).toFixed(0)} after)`;
   console.log(
     `${what}: ${during.seconds.toFixed(1)} s; ` +
@@ -114,7 +114,7 @@ async function untilCaughtUp(client: KvorumClient, name: string): Promise<void> 
 }
 
 async function joinOne(bench: Bench): Promise<void> {
-  await tell(bench, 'a new node has everything', async () => {
+  await report(bench, 'a new node has everything', async () => {
     await bench.cluster.join('n4');
     await untilCaughtUp(bench.client, 'n4');
   });
@@ -130,8 +130,8 @@ async function replaceTwo(bench: Bench): Promise<void> {
   };
   const leader = await currentLeader(client);
   const [follower = ''] = [...cluster.seats.keys()].filter((name) => name !== leader);
-  await tell(bench, 'a follower is replaced', () => replace(follower, 'm1'));
-  await tell(bench, 'the leader is replaced', async () => replace(await currentLeader(client), 'm2'));
+  await report(bench, 'a follower is replaced', () => replace(follower, 'm1'));
+  await report(bench, 'the leader is replaced', async () => replace(await currentLeader(client), 'm2'));
 }
 
 async function compactAll(bench: Bench): Promise<void> {
@@ -139,7 +139,7 @@ async function compactAll(bench: Bench): Promise<void> {
   await fill(client);
   const storeBytes = async (): Promise<number> =>
     Math.max(...(await client.status()).nodes.map(({ dbBytes }) => dbBytes ?? 0));
-  await tell(bench, 'superseded versions are removed', async () => {
+  await report(bench, 'superseded versions are removed', async () => {
     const before = await storeBytes();
     const { revision } = await client.put(keyOf(0), value);
     await client.compact(revision);
@@ -155,7 +155,7 @@ async function compactAll(bench: Bench): Promise<void> {
 }
 
 async function scrubAll(bench: Bench): Promise<void> {
-  await tell(bench, 'all nodes are scrubbed', async () => {
+  await report(bench, 'all nodes are scrubbed', async () => {
     const environment = { KVORUM_ENDPOINTS: bench.cluster.endpoints.join() };
     const { code, stdout, stderr } = await runCommand(['scrub', '--timeout', '1m'], { environment });
     if (code !== 0) throw new Error(stderr);
@@ -165,15 +165,15 @@ async function scrubAll(bench: Bench): Promise<void> {
 
 async function backUp(bench: Bench): Promise<void> {
   const { cluster } = bench;
-  const file = join(temporaryFolder(), 'bench.backup');
-  await tell(bench, 'a backup is saved', async () => {
+  const file = join(temporaryDirectory(), 'bench.backup');
+  await report(bench, 'a backup is saved', async () => {
     const environment = { KVORUM_ENDPOINTS: cluster.endpoints.join() };
     const { code, stderr } = await runCommand(['backup', 'save', file], { environment });
     if (code !== 0) throw new Error(stderr);
   });
   for (const name of [...cluster.seats.keys()]) await cluster.lose(name);
 
-  const clusterFile = join(temporaryFolder(), 'cluster.json');
+  const clusterFile = join(temporaryDirectory(), 'cluster.json');
   const address = cluster.newAddress();
   writeFileSync(clusterFile, JSON.stringify({ members: [{ id: 'r1', address }] }));
   const startedMs = performance.now();
@@ -208,7 +208,7 @@ const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 try {
   const cluster = await ChangingCluster.begin(8, ['n1', 'n2', 'n3']);
@@ -217,5 +217,5 @@ try {
   await fill(client);
   for (const [, part] of chosen) await part({ cluster, client });
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

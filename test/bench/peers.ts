@@ -17,11 +17,11 @@ import type { Workload } from '../../src/cli/bench/load.js';
 import { describeMachine } from '../../src/cli/bench/report.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { endAll } from '../e2e/processes.js';
+import { cleanUpAll } from '../e2e/processes.js';
 import { drawRatios } from './plot.js';
 import { rowName, rowOf, type Pair, type Row } from './ratios.js';
 import { startEtcdOfNode, startNats, startRedis } from './node-clients.js';
-import { runUndisturbed, startEtcd, startKvorum, type Figures, type System } from './systems.js';
+import { runUndisturbed, startEtcd, startKvorum, type Stats, type System } from './systems.js';
 import { dataSets, plainDataSets, quickDataSets, type DataSet } from './workloads.js';
 
 const { values } = parseArgs({
@@ -64,7 +64,7 @@ async function fill(system: System, { keys, workloads: [first] }: DataSet): Prom
   load.close();
 }
 
-async function measure(system: System, workload: Workload, keys: number): Promise<Figures> {
+async function measure(system: System, workload: Workload, keys: number): Promise<Stats> {
   const load = system.open(workload, keys);
   let before = 0;
   for (let second = 1; second <= warmUpSecondsMax; second++) {
@@ -72,9 +72,9 @@ async function measure(system: System, workload: Workload, keys: number): Promis
     if (operationsPerSecond <= before * settledGrowth) break;
     before = operationsPerSecond;
   }
-  const figures = await runUndisturbed(load, { seconds });
+  const stats = await runUndisturbed(load, { seconds });
   load.close();
-  return figures;
+  return stats;
 }
 
 function chosenDataSets(): readonly DataSet[] {
@@ -105,7 +105,7 @@ async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
 }
 
 function tableOf(rows: readonly Row[]): string[] {
-  const both = ({ medians: { kvorum, peer } }: Row, field: keyof Figures, digits = 0): string =>
+  const both = ({ medians: { kvorum, peer } }: Row, field: keyof Stats, digits = 0): string =>
     `${kvorum[field].toFixed(digits)} / ${peer[field].toFixed(digits)}`;
   const head = [
     'kvorum / peer',
@@ -134,7 +134,7 @@ function tableOf(rows: readonly Row[]): string[] {
 
 // etcd runs in separate processes, which Ctrl-C must not leave running.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
 const startPeer = peers[values.beside];
@@ -157,5 +157,5 @@ try {
   writeFileSync(`${file}.json`, `${JSON.stringify({ machine, versions, rounds, seconds, rows }, null, 1)}\n`);
   writeFileSync(`${file}.svg`, drawRatios(rows, title));
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

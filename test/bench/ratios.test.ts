@@ -2,15 +2,15 @@
 
 import { expect, test } from 'vitest';
 import { drawRatios } from './plot.js';
-import { besideItself, rowOf, type Pair } from './ratios.js';
-import type { Figures } from './systems.js';
+import { compareWithBaseline, rowOf, type Pair } from './ratios.js';
+import type { Stats } from './systems.js';
 
-function figures(operationsPerSecond: number): Figures {
+function stats(operationsPerSecond: number): Stats {
   const latencies = { p50Ms: 1, p99Ms: 2, p999Ms: 3 };
   return { operations: 10, failed: 1, operationsPerSecond, ...latencies, processorMicroseconds: 50 };
 }
 
-const pairOf = (kvorum: number, peer: number): Pair => ({ kvorum: figures(kvorum), peer: figures(peer) });
+const pairOf = (kvorum: number, peer: number): Pair => ({ kvorum: stats(kvorum), peer: stats(peer) });
 const workload = { operation: 'put', clients: 64, valueBytes: 256, distribution: 'sequential' } as const;
 
 // The machine became ten times slower after the first pair.
@@ -34,7 +34,7 @@ test('the chart has a dot per pair, further right where kvorum is faster', () =>
 
 test('a change is compared with the baseline runs around it, and the baseline with itself', () => {
   // The machine slows down steadily, and the change costs 10% more.
-  const { ratios, own } = besideItself([10, 20, 40], [16.5, 33]);
+  const { ratios, own } = compareWithBaseline([10, 20, 40], [16.5, 33]);
   expect(ratios).toEqual([1.1, 1.1]);
   expect(own).toEqual([2, 2]);
 });

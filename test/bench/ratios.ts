@@ -3,11 +3,11 @@
 
 import { operationName } from '../../src/cli/bench/report.js';
 import type { Workload } from '../../src/cli/bench/load.js';
-import type { Figures } from './systems.js';
+import type { Stats } from './systems.js';
 
 export interface Pair {
-  readonly kvorum: Figures;
-  readonly peer: Figures;
+  readonly kvorum: Stats;
+  readonly peer: Stats;
 }
 
 /** One workload, with all its pairs. */
@@ -25,7 +25,7 @@ export interface Row {
 }
 
 export function rowOf(workload: Workload, keys: number, pairs: readonly Pair[]): Row {
-  const ratios = (field: keyof Figures): number[] =>
+  const ratios = (field: keyof Stats): number[] =>
     pairs.map(({ kvorum, peer }) => Number((kvorum[field] / peer[field]).toFixed(3)));
   const rateRatios = ratios('operationsPerSecond');
   return {
@@ -36,7 +36,7 @@ export function rowOf(workload: Workload, keys: number, pairs: readonly Pair[]):
     rateRatio: median(rateRatios),
     p99Ratio: median(ratios('p99Ms')),
     processorRatio: median(ratios('processorMicroseconds')),
-    medians: { kvorum: medianFigures(pairs, 'kvorum'), peer: medianFigures(pairs, 'peer') },
+    medians: { kvorum: medianStats(pairs, 'kvorum'), peer: medianStats(pairs, 'peer') },
   };
 }
 
@@ -47,8 +47,8 @@ export function rowName({ workload, keys }: Row): string {
   return `${operationName(workload)}, ${who}, ${valueBytes} bytes, ${keys} keys`;
 }
 
-function medianFigures(pairs: readonly Pair[], name: keyof Pair): Figures {
-  const of = (field: keyof Figures): number => median(pairs.map((pair) => pair[name][field]));
+function medianStats(pairs: readonly Pair[], name: keyof Pair): Stats {
+  const of = (field: keyof Stats): number => median(pairs.map((pair) => pair[name][field]));
   return {
     operations: of('operations'),
     failed: pairs.reduce((sum, pair) => sum + pair[name].failed, 0),
@@ -61,7 +61,7 @@ function medianFigures(pairs: readonly Pair[], name: keyof Pair): Figures {
 }
 
 /** The result of measurements interleaved with those of a baseline. */
-export interface Beside {
+export interface BaselineComparison {
   /** Each measurement divided by the mean of the baseline runs just before and after it. */
   readonly ratios: readonly number[];
   /** Each baseline run divided by the previous one, which shows the noise. */
@@ -69,7 +69,7 @@ export interface Beside {
 }
 
 /** `earlier` has one more element than `now`, because the series starts and ends with it. */
-export function besideItself(earlier: readonly number[], now: readonly number[]): Beside {
+export function compareWithBaseline(earlier: readonly number[], now: readonly number[]): BaselineComparison {
   const at = (position: number): number => earlier[position] ?? NaN;
   return {
     ratios: now.map((cost, i) => (2 * cost) / (at(i) + at(i + 1))),

@@ -15,8 +15,15 @@ import { integerParser } from '../../src/cli/terminal/options.js';
 import { connect, KvorumError, type KvorumClient } from '../../src/client/index.js';
 import { ContentHash, hashHex, hashRecord } from '../../src/kv/state-hash.js';
 import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
-import { connectTo, currentLeader, endAll, onEnd, temporaryFolder, untilWhole } from '../e2e/processes.js';
-import { aWhile, patienceMs, until } from '../waiting.js';
+import {
+  connectTo,
+  currentLeader,
+  cleanUpAll,
+  onCleanup,
+  temporaryDirectory,
+  untilAllCaughtUp,
+} from '../e2e/processes.js';
+import { aWhile, waitTimeoutMs, until } from '../waiting.js';
 
 const { values } = parseArgs({
   options: {
@@ -173,7 +180,7 @@ async function readBack(nodeId: string, address: string): Promise<void> {
     endpoints: [address],
     endpointsOnly: true,
     lazy: true,
-    timeoutMs: patienceMs,
+    timeoutMs: waitTimeoutMs,
   });
   try {
     for (let first = 0; first < keyCount; first += 100) {
@@ -204,23 +211,23 @@ async function runRounds(cluster: LocalCluster, client: KvorumClient): Promise<v
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 try {
   let crashed: (error: Error) => void = () => undefined;
   const crash = new Promise<never>((_resolve, reject) => (crashed = reject));
   const cluster = new LocalCluster({
-    directory: temporaryFolder(),
+    directory: temporaryDirectory(),
     ports: await freePorts(3),
     config,
     onExit: (nodeId, { expected, lastLines }) => {
       if (!expected) crashed(new Error(`${nodeId} exited:\n${lastLines.join('\n')}`));
     },
   });
-  onEnd(() => cluster.stopAll());
+  onCleanup(() => cluster.stopAll());
   cluster.startAll();
   const client = await connectTo(cluster.endpoints);
-  await Promise.race([crash, untilWhole(cluster, client)]);
+  await Promise.race([crash, untilAllCaughtUp(cluster, client)]);
   const background = [
     backUpContinuously(client, true),
     backUpContinuously(client, false),
@@ -231,5 +238,5 @@ try {
   console.log(`every key was right on every node: ${JSON.stringify(counts)}`);
 } finally {
   isRunning = false;
-  await endAll();
+  await cleanUpAll();
 }

@@ -6,10 +6,10 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runLoad, type LoadClient, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
-import { ProcessorMeter, type NodeProcess, type ProcessorUse } from '../../src/cli/bench/processes.js';
-import { connectTo, onEnd, startCluster, temporaryFolder } from '../e2e/processes.js';
+import { CpuMeter, type NodeProcess, type CpuUsage } from '../../src/cli/bench/processes.js';
+import { connectTo, onCleanup, startCluster, temporaryDirectory } from '../e2e/processes.js';
 
-export interface Figures extends Pick<
+export interface Stats extends Pick<
   LoadResult,
   'operations' | 'failed' | 'operationsPerSecond' | 'p50Ms' | 'p99Ms' | 'p999Ms'
 > {
@@ -18,7 +18,7 @@ export interface Figures extends Pick<
 }
 
 /** One run. */
-export type Measured = Figures & ProcessorUse;
+export type Measured = Stats & CpuUsage;
 
 /** When a run ends: after this many requests, or after this long. */
 export interface Limits {
@@ -59,7 +59,7 @@ export function loadedFromHere(
 ): System['open'] {
   return (workload, keys) => ({
     async run({ operationsMax = Infinity, seconds = Infinity }) {
-      const meter = new ProcessorMeter(processes);
+      const meter = new CpuMeter(processes);
       const options = { keys, operationsMax, durationMs: seconds * 1_000, timeoutMs };
       const result = await runLoad(connections, workload, options);
       return { ...result, ...meter.read(result.operations) };
@@ -74,22 +74,22 @@ export interface EtcdMembers {
   readonly version: string;
   readonly processes: readonly NodeProcess[];
   /** Restarts the exited members at these zero-based indexes. Resolves with all processes. */
-  startAgain(places: readonly number[]): Promise<readonly NodeProcess[]>;
+  startAgain(nodeIndexes: readonly number[]): Promise<readonly NodeProcess[]>;
 }
 
 /** Starts etcd members on this machine. Throws with installation advice if etcd is missing. */
 export async function startEtcdMembers(): Promise<EtcdMembers> {
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const version = (await run(etcd, ['version'])).stdout.trim();
-  onEnd(() => execFileSync(etcd, ['down', folder]));
+  onCleanup(() => execFileSync(etcd, ['down', directory]));
   const start = async (...words: string[]): Promise<NodeProcess[]> => {
     const { stdout } = await run(etcd, words);
     return stdout.split('\n', 3).map((pid, at) => ({ id: `n${at + 1}`, pid: Number(pid) }));
   };
   return {
     version,
-    processes: await start('up', folder),
-    startAgain: (places) => start('again', folder, ...places.map((at) => `${at + 1}`)),
+    processes: await start('up', directory),
+    startAgain: (nodeIndexes) => start('again', directory, ...nodeIndexes.map((at) => `${at + 1}`)),
   };
 }
 
@@ -101,22 +101,22 @@ export async function startEtcd(): Promise<System> {
 /** The load generator is a separate process. Its CPU time is added to that of the members. */
 export function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, keys: number): Load {
   const child = spawn(etcd, ['load', ...etcdFlags(workload, keys)], { stdio: ['pipe', 'pipe', 'inherit'] });
-  onEnd(() => child.kill());
+  onCleanup(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return {
     async run({ operationsMax = 1e15, seconds = 1e6 }) {
-      const meter = new ProcessorMeter(processes);
+      const meter = new CpuMeter(processes);
       child.stdin.write(`${operationsMax} ${seconds}\n`);
       const line = await lines.next();
       if (line.done === true) throw new Error(`${etcd} load ended before its time`);
-      const { loadProcessorMicroseconds, ...figures } = JSON.parse(line.value) as Figures & {
+      const { loadProcessorMicroseconds, ...stats } = JSON.parse(line.value) as Stats & {
         loadProcessorMicroseconds: number;
       };
-      const { operations } = figures;
+      const { operations } = stats;
       const { processorMicroseconds, processorMicrosecondsOf } = meter.read(operations);
       const ofLoad = operations === 0 ? 0 : loadProcessorMicroseconds / operations;
       return {
-        ...figures,
+        ...stats,
         processorMicroseconds: processorMicroseconds + ofLoad,
         processorMicrosecondsOf: { ...processorMicrosecondsOf, load: ofLoad },
       };
@@ -141,9 +141,9 @@ const triesMax = 3;
 /** Measures one run. Only CPU steal decides whether it is repeated, never the results. */
 export async function runUndisturbed(load: Load, limits: Limits): Promise<Measured> {
   for (let tries = 1; ; tries++) {
-    const before = processorTicks();
+    const before = cpuTicks();
     const measured = await load.run(limits);
-    const after = processorTicks();
+    const after = cpuTicks();
     const share = (after.stolen - before.stolen) / Math.max(1, after.all - before.all);
     if (share <= stolenShareMax) return measured;
     const isLast = tries === triesMax;
@@ -153,7 +153,7 @@ export async function runUndisturbed(load: Load, limits: Limits): Promise<Measur
 }
 
 /** CPU ticks since boot, or zero if the OS does not report them. */
-function processorTicks(): { readonly all: number; readonly stolen: number } {
+function cpuTicks(): { readonly all: number; readonly stolen: number } {
   if (process.platform !== 'linux') return { all: 0, stolen: 0 };
   // user, nice, system, idle, iowait, irq, softirq, steal: proc_stat(5).
   const ticks = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).slice(1).map(Number);

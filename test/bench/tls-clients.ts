@@ -10,13 +10,13 @@ import { CredentialSource, readCredentials } from '../../src/client/links/tls-cr
 import { WebSocketClient } from '../../src/client/links/web-socket-client.js';
 import { systemClock, systemTimers } from '../../src/server/platform.js';
 
-export interface Crowd {
+export interface StormOptions {
   readonly address: string;
   readonly tls: TlsOptions;
   readonly count: number;
 }
 
-export interface CrowdFigures {
+export interface StormStats {
   /** From the first connection attempt to the last response. */
   readonly seconds: number;
   readonly failed: number;
@@ -24,13 +24,13 @@ export interface CrowdFigures {
   readonly processorMs: number;
 }
 
-const { address, tls, count } = JSON.parse(process.argv[2] ?? '') as Crowd;
+const { address, tls, count } = JSON.parse(process.argv[2] ?? '') as StormOptions;
 // Read the credentials once, not in each `connect`. Real services read theirs at startup, on their own
 // machines.
 const credentials = new CredentialSource(await readCredentials(tlsOf(tls)), undefined);
 const limits = resolveLimits({});
 
-function come(): Promise<unknown> {
+function connectAndGet(): Promise<unknown> {
   const bufferedBytesMax = limits.connectionBufferBytesMax;
   const network = new WebSocketClient({ bufferedBytesMax, holdsProcess: true, credentials });
   const env = { clock: systemClock, timers: systemTimers, entropy: { bytes: randomBytes }, network };
@@ -43,13 +43,13 @@ function come(): Promise<unknown> {
 
 async function storm(): Promise<void> {
   const [startedMs, before] = [performance.now(), process.cpuUsage()];
-  const ends = await Promise.allSettled(Array.from({ length: count }, come));
+  const ends = await Promise.allSettled(Array.from({ length: count }, connectAndGet));
   const { user, system } = process.cpuUsage(before);
   process.send?.({
     seconds: (performance.now() - startedMs) / 1_000,
     failed: ends.filter(({ status }) => status === 'rejected').length,
     processorMs: (user + system) / 1_000 / count,
-  } satisfies CrowdFigures);
+  } satisfies StormStats);
 }
 
 process.once('message', () => void storm());

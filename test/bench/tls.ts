@@ -15,8 +15,8 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { defined } from '../../src/base/assert.js';
 import { runLoad, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
-import { startOwnCluster } from '../../src/cli/bench/own-cluster.js';
-import { ProcessorMeter, type NodeProcess, type ProcessorUse } from '../../src/cli/bench/processes.js';
+import { startTemporaryCluster } from '../../src/cli/bench/temporary-cluster.js';
+import { CpuMeter, type NodeProcess, type CpuUsage } from '../../src/cli/bench/processes.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { tlsOf } from '../../src/client/arguments.js';
 import { readCredentials } from '../../src/client/links/tls-credentials.js';
@@ -24,7 +24,7 @@ import { connect, type KvorumClient, type TlsOptions } from '../../src/client/in
 import { splitAddress } from '../../src/server/config/address.js';
 import { aWhile } from '../waiting.js';
 import { median } from './ratios.js';
-import type { Crowd, CrowdFigures } from './tls-clients.js';
+import type { StormOptions, StormStats } from './tls-clients.js';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -47,14 +47,14 @@ interface Side {
   readonly tls: TlsOptions | undefined;
 }
 
-type Turn = LoadResult & ProcessorUse;
+type Turn = LoadResult & CpuUsage;
 
 /** Cleanup functions for everything that the current part has started. */
 const closers: (() => unknown)[] = [];
 
 /** Starts three nodes and writes all keys. */
 async function startSide(isSecure: boolean): Promise<Side> {
-  const own = await startOwnCluster({ nodes: 3, ops: [], tls: isSecure });
+  const own = await startTemporaryCluster({ nodes: 3, ops: [], tls: isSecure });
   closers.push(() => own.end());
   const { endpoints, tls, nodes } = own.cluster;
   const connections = await Promise.all([1, 2, 3, 4].map(() => connect({ endpoints, tls, timeoutMs })));
@@ -64,7 +64,7 @@ async function startSide(isSecure: boolean): Promise<Side> {
 }
 
 async function load({ connections, nodes }: Side, workload: Workload, durationMs: number): Promise<Turn> {
-  const meter = new ProcessorMeter(nodes);
+  const meter = new CpuMeter(nodes);
   const result = await runLoad(connections, workload, {
     keys,
     operationsMax: Infinity,
@@ -76,7 +76,7 @@ async function load({ connections, nodes }: Side, workload: Workload, durationMs
 }
 
 /** Resolves, once the child process is ready, with a function that starts the storm. */
-async function gather(crowd: Crowd): Promise<() => Promise<CrowdFigures>> {
+async function prepareStorm(crowd: StormOptions): Promise<() => Promise<StormStats>> {
   const child = fork(fileURLToPath(new URL('tls-clients.ts', import.meta.url)), [JSON.stringify(crowd)]);
   closers.push(() => child.kill());
   const next = (): Promise<unknown> =>
@@ -86,7 +86,7 @@ async function gather(crowd: Crowd): Promise<() => Promise<CrowdFigures>> {
   await next();
   return () => {
     child.send('go');
-    return next() as Promise<CrowdFigures>;
+    return next() as Promise<StormStats>;
   };
 }
 
@@ -108,7 +108,7 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
  * The negotiated TLS parameters. They depend on the system's OpenSSL configuration, and the key exchange can
  * be half the cost of a handshake.
  */
-async function agreedWith({ address, tls }: Crowd): Promise<string> {
+async function negotiatedParameters({ address, tls }: StormOptions): Promise<string> {
   const { context: secureContext } = await readCredentials(tlsOf(tls));
   const socket = connectTls({
     ...splitAddress(address),
@@ -131,8 +131,8 @@ async function storm(): Promise<void> {
     'a leader',
   );
   const crowd = { address, tls: defined(side.tls, 'certificates'), count };
-  console.log(await agreedWith(crowd));
-  const [first, second] = [await gather(crowd), await gather(crowd)];
+  console.log(await negotiatedParameters(crowd));
+  const [first, second] = [await prepareStorm(crowd), await prepareStorm(crowd)];
   await load(side, { ...puts, clients: 1 }, 5 * turnMs);
   const calmMs = await p99MsUntil(client, aWhile(4 * turnMs));
   const coming = first();
@@ -143,7 +143,7 @@ async function storm(): Promise<void> {
       `${calmMs.toFixed(1)} ms before, ${stormMs.toFixed(1)} ms meanwhile, ` +
       `${(stormMs / calmMs).toFixed(1)} times`,
   );
-  const meter = new ProcessorMeter(side.nodes);
+  const meter = new CpuMeter(side.nodes);
   const alone = await second();
   const nodeMs = (meter.read(count).processorMicrosecondsOf[leader] ?? NaN) / 1_000;
   console.log(

@@ -5,15 +5,15 @@
 import { promisify } from 'node:util';
 import { clientCommand, kvLimits, type TransactionOperation } from '../../src/kv/commands.js';
 import { commandLevels, formatLevels } from '../../src/kv/format-level.js';
-import { keyWrittenTwice } from '../../src/kv/operations/transactions/written-once.js';
+import { findDuplicateWrite } from '../../src/kv/operations/transactions/duplicate-writes.js';
 import { StateMachine } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
-import { openLevelStore } from '../../src/storage/level/store.js';
+import { openLevelStore } from '../../src/storage/leveldb/store.js';
 import { decodeClientCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
-import { endAll, temporaryFolder } from '../e2e/processes.js';
+import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
 import { median } from './ratios.js';
 
 const rounds = 30;
@@ -40,14 +40,14 @@ function commandOf(sequence: number): Uint8Array {
   return encodeCommand(clientCommand(session, operation, undefined, undefined));
 }
 
-const store = await openLevelStore(temporaryFolder());
+const store = await openLevelStore(temporaryDirectory());
 const machine = new StateMachine(store, software, tableKinds, defaultNodeConfig.store.cacheBytesMax);
 await promisify(machine.load.bind(machine))();
 machine.applyEntry({ index: 1, term: 1, times: undefined, commands: [], formatLevel: level });
 for (let round = 1; round <= rounds; round++) {
   const bytes = commandOf(round);
   timed('the leader takes it', () =>
-    keyWrittenTwice(decodeClientCommand(bytes).operation as TransactionOperation),
+    findDuplicateWrite(decodeClientCommand(bytes).operation as TransactionOperation),
   );
   const payload = encodeEntryPayload(times, level, [bytes]);
   timed('a follower checks it', () => checkEntryPayload(payload, software));
@@ -56,11 +56,11 @@ for (let round = 1; round <= rounds; round++) {
   let step = timed('the first turn of applying', () => machine.applyEntry(entry));
   while (step.kind !== 'done') step = timed('each further turn', () => machine.applyEntry(entry));
   await promisify(store.writeBatch.bind(store, machine.freeze() ?? []))();
-  machine.writeResolved();
+  machine.flushCompleted();
 }
 console.log(`${machine.revision} transactions of ${kvLimits.commandKeysMax} puts`);
 for (const [part, all] of tookMs) {
   console.log(`${part}: ${median(all).toFixed(1)} ms, at most ${Math.max(...all).toFixed(1)}`);
 }
 await promisify(store.close.bind(store))();
-await endAll();
+await cleanUpAll();

@@ -15,7 +15,7 @@ export interface WatchClients {
   readonly watches: readonly WatchOptions[];
 }
 
-export interface WatchFigures {
+export interface WatchStats {
   /** The total number of events over all watches. */
   readonly events: number;
   /** The lowest event count of any watch. */
@@ -64,7 +64,7 @@ async function watchAll({ endpoints, connections, watches }: WatchClients): Prom
   process.on('message', () => {
     const { user, system } = process.cpuUsage(used);
     used = process.cpuUsage();
-    const figures: WatchFigures = {
+    const stats: WatchStats = {
       events: counts.reduce((sum, one) => sum + one, 0),
       fewest: Math.min(...counts),
       p50Ms: delays.percentile(50) / 1_000,
@@ -72,7 +72,7 @@ async function watchAll({ endpoints, connections, watches }: WatchClients): Prom
       maxMs: delays.max / 1_000,
       processorMicroseconds: user + system,
     };
-    process.send?.(figures);
+    process.send?.(stats);
     delays.reset();
     counts.fill(0);
   });

@@ -15,11 +15,11 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { memoryOf, ProcessorMeter, localProcesses, type NodeProcess } from '../../src/cli/bench/processes.js';
+import { memoryOf, CpuMeter, localProcesses, type NodeProcess } from '../../src/cli/bench/processes.js';
 import type { KvorumClient, WatchOptions } from '../../src/client/index.js';
-import { endAll, onEnd, startCluster } from '../e2e/processes.js';
+import { cleanUpAll, onCleanup, startCluster } from '../e2e/processes.js';
 import { aWhile } from '../waiting.js';
-import { nowMicroseconds, type WatchClients, type WatchFigures } from './watch-clients.js';
+import { nowMicroseconds, type WatchClients, type WatchStats } from './watch-clients.js';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -63,8 +63,8 @@ class Watchers {
     const children = all.map((clients) =>
       fork(path, [JSON.stringify(clients)], { execArgv: process.execArgv }),
     );
-    for (const child of children) onEnd(() => child.kill('SIGKILL'));
-    await Promise.all(children.map((child) => answerOf(child)));
+    for (const child of children) onCleanup(() => child.kill('SIGKILL'));
+    await Promise.all(children.map((child) => responseOf(child)));
     return new Watchers(children);
   }
 
@@ -72,12 +72,12 @@ class Watchers {
     await this.ask('begin');
   }
 
-  async figures(): Promise<readonly WatchFigures[]> {
-    return (await this.ask('figures')) as WatchFigures[];
+  async stats(): Promise<readonly WatchStats[]> {
+    return (await this.ask('figures')) as WatchStats[];
   }
 
   private ask(what: string): Promise<unknown[]> {
-    const answers = this.children.map((child) => answerOf(child));
+    const answers = this.children.map((child) => responseOf(child));
     for (const child of this.children) child.send(what);
     return Promise.all(answers);
   }
@@ -87,7 +87,7 @@ class Watchers {
   }
 }
 
-function answerOf(child: ChildProcess): Promise<unknown> {
+function responseOf(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const failed = (code: number | null): void =>
       reject(new Error(`a process of watches ended with ${code}`));
@@ -123,7 +123,7 @@ async function putRate(
   bench: Bench,
   until: Promise<unknown> = aWhile(seconds * 1_000),
 ): Promise<[number, number]> {
-  const meter = new ProcessorMeter(bench.nodes);
+  const meter = new CpuMeter(bench.nodes);
   const startedMs = performance.now();
   let [written, isOver] = [0, false];
   const one = async (client: number): Promise<void> => {
@@ -167,26 +167,21 @@ async function follow(
   // Warm up the JIT.
   await writeAt(rate, keyOf, bench);
   await aWhile(1_000);
-  await watchers.figures();
-  const meter = new ProcessorMeter(bench.nodes);
+  await watchers.stats();
+  const meter = new CpuMeter(bench.nodes);
   const written = await writeAt(rate, keyOf, bench);
   await aWhile(1_000);
-  await tell(`${what}, ${Math.round(written / seconds)} writes/s`, written * each, watchers, meter);
+  await report(`${what}, ${Math.round(written / seconds)} writes/s`, written * each, watchers, meter);
 }
 
 /** Prints what the watches received since the previous report. */
-async function tell(
-  what: string,
-  expected: number,
-  watchers: Watchers,
-  meter: ProcessorMeter,
-): Promise<void> {
-  const figures = await watchers.figures();
-  const events = figures.reduce((sum, one) => sum + one.events, 0);
+async function report(what: string, expected: number, watchers: Watchers, meter: CpuMeter): Promise<void> {
+  const stats = await watchers.stats();
+  const events = stats.reduce((sum, one) => sum + one.events, 0);
   const [p50Ms, p99Ms, maxMs] = (['p50Ms', 'p99Ms', 'maxMs'] as const).map((name) =>
-    Math.max(...figures.map((one) => one[name])).toFixed(1),
+    Math.max(...stats.map((one) => one[name])).toFixed(1),
   );
-  const cost = figures.reduce((sum, one) => sum + one.processorMicroseconds, 0) / events;
+  const cost = stats.reduce((sum, one) => sum + one.processorMicroseconds, 0) / events;
   const nodeCost = meter.read(events).processorMicrosecondsOf;
   const ofNodes = Object.entries(nodeCost).flatMap(([id, one]) => (id === 'bench' ? [] : [one.toFixed(1)]));
   console.log(
@@ -233,7 +228,7 @@ async function behind(bench: Bench): Promise<void> {
     await watchers.begin();
     for (let events = 0; events < eventCount;) {
       await aWhile(100);
-      for (const figures of await watchers.figures()) events += figures.events;
+      for (const stats of await watchers.stats()) events += stats.events;
     }
   };
   await putRate(64, bench);
@@ -286,10 +281,10 @@ const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 for (const [, part] of chosen) {
   const { cluster, client: writer } = await startCluster();
   await part({ endpoints: cluster.endpoints, writer, nodes: await localProcesses(writer) });
-  await endAll();
+  await cleanUpAll();
 }

@@ -13,20 +13,25 @@ import type { Identity } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { identityOfUri, isName, isNameOf, uriOf } from '../../src/certificates/identity.js';
-import { issue, makeAuthority, makeKey, type Authority } from '../../src/certificates/issue.js';
-import { fingerprintOf, judge, keyFingerprintOf, type IdentityRules } from '../../src/certificates/judge.js';
+import { issue, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
+import {
+  fingerprintOf,
+  verifyCertificate,
+  keyFingerprintOf,
+  type IdentityRules,
+} from '../../src/certificates/verify.js';
 import { subjectNamesOf } from '../../src/certificates/x509.js';
-import { authorityOf, early, expired, validity } from './helpers.js';
+import { caOf, early, expired, validity } from './helpers.js';
 
 const nowMs = Date.now();
 
-const authority = authorityOf();
+const authority = caOf();
 const node: Identity = { cluster: 'shop', kind: 'node', name: 'n1' };
 const user: Identity = { cluster: 'shop', kind: 'user', name: 'orders' };
 
 function leafOf(
   identity: Identity,
-  { key = makeKey(), hosts = [] as string[], by = authority as Authority, during = validity } = {},
+  { key = generateKey(), hosts = [] as string[], by = authority as SigningCa, during = validity } = {},
 ): { readonly pem: string; readonly key: KeyObject; readonly certificate: X509Certificate } {
   const pem = issue(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
   return { pem, key, certificate: new X509Certificate(pem) };
@@ -36,23 +41,23 @@ const rules: IdentityRules = { cluster: 'shop', names: new Map(), denied: new Se
 const keyText = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
 describe('an issued certificate', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-certificates-'));
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-certificates-'));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
   const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
   test.skipIf(!hasOpenssl)('passes strict OpenSSL verification for its purpose', () => {
-    writeFileSync(join(folder, 'ca'), authority.pem);
+    writeFileSync(join(directory, 'ca'), authority.pem);
     const late = { fromMs: nowMs, toMs: Date.UTC(2060, 1, 1) };
     const verify = (name: string, purpose: string): string => {
-      const options = ['-x509_strict', '-purpose', purpose, '-CAfile', join(folder, 'ca')];
-      const { stdout, stderr } = spawnSync('openssl', ['verify', ...options, join(folder, name)]);
+      const options = ['-x509_strict', '-purpose', purpose, '-CAfile', join(directory, 'ca')];
+      const { stdout, stderr } = spawnSync('openssl', ['verify', ...options, join(directory, name)]);
       return `${stdout}${stderr}`;
     };
     writeFileSync(
-      join(folder, 'node'),
+      join(directory, 'node'),
       leafOf(node, { hosts: ['db1.shop', '10.0.0.1', 'fd00::1'], during: late }).pem,
     );
-    writeFileSync(join(folder, 'user'), leafOf(user).pem);
+    writeFileSync(join(directory, 'user'), leafOf(user).pem);
     for (const purpose of ['sslserver', 'sslclient']) expect(verify('node', purpose)).toMatch(/: OK\n$/);
     expect(verify('user', 'sslclient')).toMatch(/: OK\n$/);
     expect(verify('user', 'sslserver')).toMatch('unsuitable certificate purpose');
@@ -85,14 +90,16 @@ function withoutSubject({ certificate }: { readonly certificate: X509Certificate
 }
 
 test('a certificate without a subject is accepted, and can be described in errors', () => {
-  const key = makeKey();
+  const key = generateKey();
   const certificate = withoutSubject(leafOf(node, { key }));
   const ca = { source: 'ca', text: authority.pem };
   const texts = { ca, certificate: { source: 'own', text: certificate.toString() } };
   const credentials = new Credentials({ ...texts, key: { source: 'key', text: keyText(key) } }, nowMs);
-  expect(judge(credentials.certificate ?? certificate, rules)).toEqual(node);
+  expect(verifyCertificate(credentials.certificate ?? certificate, rules)).toEqual(node);
   const denied = new Set(['kvorum://shop/node/n1']);
-  expect(() => judge(certificate, { ...rules, denied })).toThrow('kvorum://shop/node/n1 is denied');
+  expect(() => verifyCertificate(certificate, { ...rules, denied })).toThrow(
+    'kvorum://shop/node/n1 is denied',
+  );
 });
 
 describe('the identity of a certificate', () => {
@@ -113,8 +120,8 @@ describe('the identity of a certificate', () => {
   });
 
   test('is read from its one URI', () => {
-    expect(judge(leafOf(node).certificate, rules)).toEqual(node);
-    expect(judge(leafOf(user).certificate, rules)).toEqual(user);
+    expect(verifyCertificate(leafOf(node).certificate, rules)).toEqual(node);
+    expect(verifyCertificate(leafOf(user).certificate, rules)).toEqual(user);
   });
 
   test('can come from a DNS name mapped in the cluster file', () => {
@@ -130,11 +137,11 @@ describe('the identity of a certificate', () => {
       ['db1.shop', 'node/n1'],
       ['db2.shop', 'node/n2'],
     ]);
-    expect(judge(foreign(['DB1.shop']), { ...rules, names })).toEqual(node);
-    expect(() => judge(foreign(['db1.shop', 'db2.shop']), { ...rules, names })).toThrow(
+    expect(verifyCertificate(foreign(['DB1.shop']), { ...rules, names })).toEqual(node);
+    expect(() => verifyCertificate(foreign(['db1.shop', 'db2.shop']), { ...rules, names })).toThrow(
       'map to several identities',
     );
-    expect(() => judge(foreign(['db3.shop']), { ...rules, names })).toThrow(
+    expect(() => verifyCertificate(foreign(['db3.shop']), { ...rules, names })).toThrow(
       'has no kvorum:// URI to identify it',
     );
   });
@@ -190,8 +197,8 @@ describe('the identity of a certificate', () => {
   ])('is refused: %s', (reason, make) => {
     const [certificate, given] = make();
     const words = /; certificate: .*, issued by .*, valid until .* GMT$/;
-    expect(() => judge(certificate, given)).toThrow(words);
-    expect(() => judge(certificate, given)).toThrow(reason);
+    expect(() => verifyCertificate(certificate, given)).toThrow(words);
+    expect(() => verifyCertificate(certificate, given)).toThrow(reason);
   });
 
   test('is not read from a non-canonical URI', () => {
@@ -228,10 +235,10 @@ describe('a set of credentials', () => {
 
   const encrypted = own.key.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' });
   const locked = { source: 'node.key', text: encrypted.toString() };
-  const other = { source: 'other.key', text: keyText(makeKey()) };
+  const other = { source: 'other.key', text: keyText(generateKey()) };
   const ended = leafOf(node, { key: own.key, during: expired });
   const future = leafOf(node, { key: own.key, during: early });
-  const strange = leafOf(node, { key: own.key, by: authorityOf() });
+  const strange = leafOf(node, { key: own.key, by: caOf() });
 
   test.each([
     ['other.key does not belong to node.crt', { ca, certificate, key: other }],
@@ -255,9 +262,9 @@ describe('a set of credentials', () => {
   });
 
   test('may include an expired CA alongside a valid one', () => {
-    const ended = makeAuthority('shop', makeKey(), expired);
+    const ended = createCa('shop', generateKey(), expired);
     const both = { ...ca, text: ended + ca.text };
-    expect(new Credentials({ ca: both, certificate, key }, nowMs).authorities).toHaveLength(2);
+    expect(new Credentials({ ca: both, certificate, key }, nowMs).cas).toHaveLength(2);
     expect(() => new Credentials({ ca: { ...ca, text: ended } }, nowMs)).toThrow('has expired');
   });
 
@@ -294,7 +301,7 @@ test('altered certificates match no CA, or are rejected with an error', () => {
       continue;
     }
     try {
-      const { kind, name } = judge(changed, rules);
+      const { kind, name } = verifyCertificate(changed, rules);
       // The CA's signature no longer matches, so the names may differ, but they must be well-formed.
       expect(isName(name)).toBe(true);
       expect(['node', 'user']).toContain(kind);

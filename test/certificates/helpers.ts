@@ -3,13 +3,7 @@
 import { createPublicKey, sign, X509Certificate } from 'node:crypto';
 import type { Identity } from '../../src/base/env.js';
 import { bitString, element, elementsOf, objectId, sequence, tags } from '../../src/certificates/der.js';
-import {
-  issue,
-  makeAuthority,
-  makeKey,
-  type Authority,
-  type Validity,
-} from '../../src/certificates/issue.js';
+import { issue, createCa, generateKey, type SigningCa, type Validity } from '../../src/certificates/issue.js';
 import { extensionIds, fieldTags, nameTags, subjectBytesOf } from '../../src/certificates/x509.js';
 
 const dayMs = 86_400_000;
@@ -19,13 +13,13 @@ export const validity: Validity = { fromMs: nowMs - dayMs, toMs: nowMs + 30 * da
 export const expired: Validity = { fromMs: nowMs - 3 * dayMs, toMs: nowMs - dayMs };
 export const early: Validity = { fromMs: nowMs + dayMs, toMs: nowMs + 3 * dayMs };
 
-export interface TestAuthority extends Authority {
+export interface TestCa extends SigningCa {
   readonly pem: string;
 }
 
-export function authorityOf(cluster = 'shop'): TestAuthority {
-  const key = makeKey();
-  const pem = makeAuthority(cluster, key, validity);
+export function caOf(cluster = 'shop'): TestCa {
+  const key = generateKey();
+  const pem = createCa(cluster, key, validity);
   return { key, pem, certificate: new X509Certificate(pem) };
 }
 
@@ -39,9 +33,9 @@ export interface TestLeaf {
 
 /** `path`: `node/n1`, `user/orders`. */
 export function issued(
-  by: TestAuthority,
+  by: TestCa,
   path: string,
-  { cluster = 'shop', hosts = [] as string[], key = makeKey(), during = validity } = {},
+  { cluster = 'shop', hosts = [] as string[], key = generateKey(), during = validity } = {},
 ): TestLeaf {
   const [kind, name] = path.split('/') as [Identity['kind'], string];
   const identity = { cluster, kind, name };
@@ -53,8 +47,8 @@ export function issued(
  * A certificate as other tools issue it, with any common name and no purpose restriction. `by` is the signer;
  * the default is self-signed. `uri` is the identity; without one it is a CA that may have intermediates.
  */
-export function foreign(commonName: string, by?: TestAuthority, uri?: string): TestAuthority {
-  const { key, certificate: model } = authorityOf();
+export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
+  const { key, certificate: model } = caOf();
   const inside = (bytes: Uint8Array | undefined): Uint8Array[] =>
     elementsOf(bytes ?? new Uint8Array()).flatMap(({ content }) =>
       elementsOf(content).map((one) => one.bytes),
@@ -78,7 +72,7 @@ export function foreign(commonName: string, by?: TestAuthority, uri?: string): T
 }
 
 /** One of `foreign` for `node/n1` or `user/orders` of the cluster shop, with the common name localhost. */
-export function foreignLeaf(path: string, by?: TestAuthority): TestLeaf {
+export function foreignLeaf(path: string, by?: TestCa): TestLeaf {
   const { key, pem } = foreign('localhost', by, `kvorum://shop/${path}`);
   return { ca: by?.pem ?? pem, cert: pem, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
 }

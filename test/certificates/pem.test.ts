@@ -2,8 +2,8 @@
 
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { deniedIn, parseDenyList } from '../../src/certificates/denied.js';
-import { fingerprintOf } from '../../src/certificates/judge.js';
+import { deniedIn, parseDenyList } from '../../src/certificates/deny-list.js';
+import { fingerprintOf } from '../../src/certificates/verify.js';
 import { decodeText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
 import { makeCa } from './pki.js';
 

@@ -4,17 +4,17 @@ import { createPublicKey, randomBytes, sign, X509Certificate, type KeyObject } f
 import { Credentials } from '../../src/certificates/credentials.js';
 import { bitString, element, objectId, sequence, tags } from '../../src/certificates/der.js';
 import { bytesOfAddress } from '../../src/certificates/hosts.js';
-import { makeKey, type Validity } from '../../src/certificates/issue.js';
+import { generateKey, type Validity } from '../../src/certificates/issue.js';
 import { extensionIds, fieldTags, nameTags, purposes, subjectBytesOf } from '../../src/certificates/x509.js';
-import { validity, type TestAuthority } from './helpers.js';
+import { validity, type TestCa } from './helpers.js';
 
-export interface Issued extends TestAuthority {
+export interface Issued extends TestCa {
   readonly keyPem: string;
 }
 
 export interface Profile {
   /** Default: it signs itself. */
-  readonly by?: TestAuthority;
+  readonly by?: TestCa;
   readonly key?: KeyObject;
   readonly during?: Validity;
   /** Without any, the certificate is of version 1. */
@@ -43,7 +43,7 @@ export function nameConstraints(kind: 'permitted' | 'excluded', ...bases: Uint8A
 }
 
 export function certify(commonName: string, profile: Profile = {}): Issued {
-  const { by, key = makeKey(), during = validity, extensions = [] } = profile;
+  const { by, key = generateKey(), during = validity, extensions = [] } = profile;
   const text = element(tags.utf8String, Buffer.from(commonName));
   const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
   const algorithm = sequence(objectId('1.2.840.10045.4.3.2'));
@@ -74,17 +74,17 @@ export function makeCa(name: string, profile: Profile & { readonly pathLength?: 
 }
 
 /** Of the cluster shop. `extensions` replace the default extended key usage. */
-export function makeNode(id: string, by: TestAuthority, profile: Profile = {}): Issued {
+export function makeNode(id: string, by: TestCa, profile: Profile = {}): Issued {
   const names = altNames(uri(`kvorum://shop/node/${id}`), dns(`${id}.db.example`), ip('127.0.0.1'));
   const { extensions = [usage('server', 'client')] } = profile;
   return certify(id, { ...profile, by, extensions: [names, ...extensions] });
 }
 
-export function makeUser(name: string, by: TestAuthority): Issued {
+export function makeUser(name: string, by: TestCa): Issued {
   return certify(name, { by, extensions: [altNames(uri(`kvorum://shop/user/${name}`)), usage('client')] });
 }
 
-export const pemOf = (...all: readonly TestAuthority[]): string => all.map(({ pem }) => pem).join('');
+export const pemOf = (...all: readonly TestCa[]): string => all.map(({ pem }) => pem).join('');
 
 export function credentialsOf(ca: string, cert: string, key: string, nowMs = Date.now()): Credentials {
   const named = (source: string, text: string): { source: string; text: string } => ({ source, text });

@@ -18,7 +18,13 @@ import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { heldSyncsMarker, syncNoteName, withSyncNotes } from '../../src/storage/disk/sync-notes.js';
-import { damageLog, holdSyncs, rotStore, setDiskFull, tearTail } from '../../src/chaos/faults/disk-faults.js';
+import {
+  corruptLog,
+  holdSyncs,
+  corruptTable,
+  setDiskFull,
+  tearTail,
+} from '../../src/chaos/faults/disk-faults.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { aWhile } from '../waiting.js';
 
@@ -211,7 +217,7 @@ describe('disk faults', () => {
     fc.assert(
       fc.property(seeds, fc.integer({ min: 20_000, max: 100_000 }), (seed, synced) => {
         const { world, path, before } = prepare(synced, synced + 100);
-        expect(damageLog(world, new Prng(seed))).toBeDefined();
+        expect(corruptLog(world, new Prng(seed))).toBeDefined();
         const after = readFileSync(path);
         if (after.length < before.length) {
           expect(after.length).toBeLessThan(synced);
@@ -232,21 +238,21 @@ describe('disk faults', () => {
     const current = { formatVersion: 1, store: 'db', log: 'wal-2', catchingUp: false };
     writeFileSync(join(world.dataDirectory, 'current.json'), JSON.stringify(current));
     expect(tearTail(world, new Prng(1))).toBeUndefined();
-    expect(damageLog(world, new Prng(1))).toBeUndefined();
+    expect(corruptLog(world, new Prng(1))).toBeUndefined();
     expect(readFileSync(path).equals(before)).toBe(true);
     const small = prepare(5_000, 5_000);
-    expect(damageLog(small.world, new Prng(1))).toBeUndefined();
+    expect(corruptLog(small.world, new Prng(1))).toBeUndefined();
     truncateSync(small.path, 0);
     expect(tearTail(small.world, new Prng(1))).toBeUndefined();
   });
 
   test('rot flips one bit of one table', () => {
     const world = makeWorld();
-    expect(rotStore(world, new Prng(1))).toBeUndefined();
+    expect(corruptTable(world, new Prng(1))).toBeUndefined();
     mkdirSync(join(world.dataDirectory, 'db'));
     const path = join(world.dataDirectory, 'db', '000005.ldb');
     writeFileSync(path, ones(1_000));
-    expect(rotStore(world, new Prng(1))).toContain('db/000005.ldb');
+    expect(corruptTable(world, new Prng(1))).toContain('db/000005.ldb');
     const changed = readFileSync(path).filter((byte) => byte !== 0xff);
     expect(changed).toHaveLength(1);
   });
@@ -256,6 +262,6 @@ describe('disk faults', () => {
     const folder = join(world.dataDirectory, 'db', 'history');
     mkdirSync(folder, { recursive: true });
     writeFileSync(join(folder, '000007.ldb'), ones(1_000));
-    expect(rotStore(world, new Prng(1))).toContain('db/history/000007.ldb');
+    expect(corruptTable(world, new Prng(1))).toContain('db/history/000007.ldb');
   });
 });

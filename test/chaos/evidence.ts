@@ -2,24 +2,24 @@
 // faults. Each test overrides the part that it checks.
 
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
-import { goods, piecesOfEach, type OrderRecord } from '../../src/chaos/orders.js';
+import { goods, initialStock, type OrderRecord } from '../../src/chaos/order-check.js';
 import { makePlan } from '../../src/chaos/plan.js';
 import { finalClient, type ChaosEvidence } from '../../src/chaos/run.js';
-import type { HeldRecord } from '../../src/chaos/held.js';
-import type { LeasedRecord } from '../../src/chaos/leased.js';
-import type { WatchedRecord } from '../../src/chaos/watched.js';
+import type { LockRecord } from '../../src/chaos/lock-check.js';
+import type { LeaseRecord } from '../../src/chaos/lease-check.js';
+import type { WatcherRecord } from '../../src/chaos/watch-check.js';
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 
 const second = 1e9;
 /** The load starts some time after the run. */
 export const loadFromNs = 2 * second;
 
-const fullShelves = { left: goods.map(() => piecesOfEach), orders: 0 };
+const fullShelves = { left: goods.map(() => initialStock), orders: 0 };
 const soundOrders: readonly OrderRecord[] = [
   { c: 'c1.shop', op: 'look', call: loadFromNs, ret: loadFromNs + 1, out: 'done', seen: fullShelves },
 ];
 
-const soundWatched: readonly WatchedRecord[] = [
+const soundWatched: readonly WatcherRecord[] = [
   { kind: 'begun', c: 'c1.watcher', rev: 0 },
   ...[...'abxe'].map((v, i) => {
     const at = loadFromNs + 7 * second;
@@ -36,7 +36,7 @@ const soundWatched: readonly WatchedRecord[] = [
 ];
 
 /** One acquisition and release of the lock. It uses two revisions that are not in the history. */
-const soundHeld: readonly HeldRecord[] = [
+const validLockRecords: readonly LockRecord[] = [
   {
     kind: 'held',
     c: 'c1.holder',
@@ -50,7 +50,7 @@ const soundHeld: readonly HeldRecord[] = [
 ];
 
 /** One revoked lease, which uses two more revisions. */
-const soundLeased: readonly LeasedRecord[] = [
+const validLeaseRecords: readonly LeaseRecord[] = [
   { name: 'c1.leaseholder/1', written: 'ok', looks: [{ found: 3, isAlive: true }], revoked: true },
 ];
 
@@ -69,7 +69,7 @@ export function operation(
 export const key = 'chaos/x/0/1';
 
 /** A linearizable history of two clients on one key, with the final read. */
-export function soundOperations(): HistoryOperation[] {
+export function validOperations(): HistoryOperation[] {
   return [
     operation('c1.1', { op: 'put', k: key, v: 'a' }, 100, 20, { st: 'ok', rev: 1 }),
     operation('c1.2', { op: 'get', k: key }, 130, 10, { st: 'ok', v: 'a', mod: 1, ver: 1 }),
@@ -109,13 +109,13 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     plan: makePlan({ seed: 7, nodes: 3, durationMs: 8_000, faults: ['kill', 'split'] }),
     clients: 2,
     keys: 1,
-    operations: soundOperations(),
+    operations: validOperations(),
     orders: soundOrders,
     watched: soundWatched,
-    held: soundHeld,
-    leased: soundLeased,
+    held: validLockRecords,
+    leased: validLeaseRecords,
     leasedKeysLeft: [],
-    finalShelves: { ...fullShelves, ids: [] },
+    finalInventory: { ...fullShelves, ids: [] },
     faults: [
       fault(),
       fault({
@@ -170,9 +170,9 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
 /** A history with a read that returns a value overwritten before the read began. */
 export function staleOperations(): HistoryOperation[] {
   return [
-    ...soundOperations().slice(0, -1),
+    ...validOperations().slice(0, -1),
     operation('c1.2', { op: 'get', k: key }, 7_000, 8, { st: 'ok', v: 'b', mod: 2, ver: 2 }),
-    ...soundOperations().slice(-1),
+    ...validOperations().slice(-1),
   ];
 }
 
@@ -187,5 +187,5 @@ export function busyEvidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
       operation(finalClient, { op: 'get', k }, 9_010 + i, 0.5, read),
     ];
   });
-  return evidence({ operations: [...soundOperations(), ...more.flat()], finalRevision: 48, ...part });
+  return evidence({ operations: [...validOperations(), ...more.flat()], finalRevision: 48, ...part });
 }

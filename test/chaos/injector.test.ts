@@ -18,10 +18,10 @@ afterEach(() => {
  */
 async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
   const clock = new RunClock();
-  const control: Pick<NodeControl, 'nodes' | 'rescue' | 'loseAll' | 'restore'> = {
+  const control: Pick<NodeControl, 'nodes' | 'rescue' | 'destroyAll' | 'restore'> = {
     nodes: [],
     rescue: ([nodeId = '']) => Promise.resolve({ nodeId, revision: 1 }),
-    loseAll: () => Promise.resolve(),
+    destroyAll: () => Promise.resolve(),
     restore: () => Promise.resolve(),
   };
   const outcomes: FaultRecord['done'][] = [];
@@ -32,7 +32,7 @@ async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
     links: new Links([], [], 1),
     clock,
     leader: () => (clock.nowNs() >= leaderAfterMs * 1e6 ? 'n1' : undefined),
-    isWhole: () => true,
+    isHealthy: () => true,
     onRecord: ({ done }) => outcomes.push(done),
     onLoss: () => undefined,
   });

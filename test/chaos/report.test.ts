@@ -2,14 +2,14 @@
 
 import { describe, expect, test } from 'vitest';
 import { escapeHtml, scriptJson } from '../../src/chaos/report/html.js';
-import { duration, grouped } from '../../src/chaos/words.js';
+import { formatDuration, formatNumber } from '../../src/chaos/format.js';
 import { renderReport } from '../../src/chaos/report/report.js';
-import { leftOutWords, timelineData } from '../../src/chaos/report/data.js';
+import { samplingNote, timelineData } from '../../src/chaos/report/data.js';
 import type { TimelineData } from '../../src/chaos/report/timeline-format.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
-import { judge } from '../../src/chaos/verdict.js';
+import { evaluateRun } from '../../src/chaos/verdict.js';
 import { busyEvidence, evidence, fault, operation, staleOperations } from './evidence.js';
-import { foreignRun, hostile, report, script } from './reports.js';
+import { runWithText, hostile, report, script } from './reports.js';
 
 /** Hostile values for a key, a node name or a message. */
 const hostileTexts = {
@@ -77,8 +77,8 @@ describe('the report', () => {
   });
 
   test.each(Object.entries(hostileTexts))('escapes untrusted text: %s', (_, text) => {
-    const html = report(foreignRun(text));
-    expect(skeleton(html)).toEqual(skeleton(report(foreignRun('harmless'))));
+    const html = report(runWithText(text));
+    expect(skeleton(html)).toEqual(skeleton(report(runWithText('harmless'))));
     expect(html.match(/<script/g)).toHaveLength(2);
     expect(html.match(/<\/script>/g)).toHaveLength(2);
     // No invisible or bidirectional control character remains.
@@ -86,7 +86,8 @@ describe('the report', () => {
   });
 
   test('shows a green pass only when coverage is sufficient', () => {
-    const head = (seen: ChaosEvidence): string => renderReport(seen, judge(seen)).replace(/<dl[^]*/, '');
+    const head = (seen: ChaosEvidence): string =>
+      renderReport(seen, evaluateRun(seen)).replace(/<dl[^]*/, '');
     expect(head(busyEvidence())).toMatch(/class="verdict holds">\s*<p class="sign">✓ passed</);
     expect(head(busyEvidence())).not.toContain('"verdict undecided"');
     expect(head(evidence())).toMatch(/class="verdict undecided">\s*<p class="sign">– passed, but little was/);
@@ -141,7 +142,7 @@ describe('a timeline with too many operations', () => {
     const lane = decode(data).flat();
     const shown = [0, 1, 2].map((status) => lane.filter(([, , flags = 0]) => ((flags >> 3) & 7) === status));
     const proven = lane.filter(([, , flags = 0]) => (flags & 64) !== 0);
-    return { data, words: leftOutWords(data), shown: shown.map(({ length }) => length), proven, lane };
+    return { data, words: samplingNote(data), shown: shown.map(({ length }) => length), proven, lane };
   };
 
   test('samples successful operations first', () => {
@@ -190,8 +191,8 @@ function decode({ clients, operations }: TimelineData): number[][][] {
 }
 
 test('numbers, durations and HTML text are formatted for display', () => {
-  expect([0, 999, 1_000, 1_234_567].map(grouped)).toEqual(['0', '999', '1,000', '1,234,567']);
-  expect([0.25, 5.21, 217, 4_230, 61_000, 600_000].map(duration)).toEqual([
+  expect([0, 999, 1_000, 1_234_567].map(formatNumber)).toEqual(['0', '999', '1,000', '1,234,567']);
+  expect([0.25, 5.21, 217, 4_230, 61_000, 600_000].map(formatDuration)).toEqual([
     '250 µs',
     '5.2 ms',
     '217 ms',

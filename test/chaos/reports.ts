@@ -2,19 +2,19 @@
 
 import { renderReport } from '../../src/chaos/report/report.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
-import { judge } from '../../src/chaos/verdict.js';
+import { evaluateRun } from '../../src/chaos/verdict.js';
 import { evidence, loadFromNs, operation, staleOperations } from './evidence.js';
 
 export const report = (part: Partial<ChaosEvidence> = {}): string => {
   const all = evidence(part);
-  return renderReport(all, judge(all));
+  return renderReport(all, evaluateRun(all));
 };
 
 export const script = `document.title='broken'`;
 export const hostile = `"><img src=x onerror="${script}"></script><script>${script}</script>\u202e`;
 
 /** A run that uses `text` for every untrusted string. Node names get distinct suffixes. */
-export function foreignRun(text: string): Partial<ChaosEvidence> {
+export function runWithText(text: string): Partial<ChaosEvidence> {
   const node = (id: string): string => `${text}${id}`;
   const { phases, leaderships, faults } = evidence();
   const put = operation('c1.1', { op: 'put', k: text, v: text }, 7_100, 5, { st: 'ok', rev: 5 });

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
-import { judge, type Verdict } from '../../src/chaos/verdict.js';
+import { evaluateRun, type Verdict } from '../../src/chaos/verdict.js';
 import {
   busyEvidence,
   evidence,
@@ -11,7 +11,7 @@ import {
   key,
   loadFromNs,
   operation,
-  soundOperations,
+  validOperations,
   staleOperations,
 } from './evidence.js';
 
@@ -20,24 +20,26 @@ function named(verdict: Verdict, result: string): string[] {
   return verdict.checks.filter((check) => check.result === result).map(({ name }) => name);
 }
 
-function judged(part: Partial<ChaosEvidence>): Verdict {
-  return judge(evidence(part));
+function verdictOf(part: Partial<ChaosEvidence>): Verdict {
+  return evaluateRun(evidence(part));
 }
 
 describe('a verdict', () => {
   test('a valid run passes', () => {
-    const verdict = judge(evidence());
+    const verdict = evaluateRun(evidence());
     expect(verdict.result).toBe('holds');
     expect(named(verdict, 'holds')).toHaveLength(verdict.checks.length);
     expect(verdict.words).toBe('Nothing broke, but little was tested: 9 operations through 2 faults.');
-    expect(judge(busyEvidence()).words).toMatch(/^Every guarantee held: 129 operations through 2 faults/);
+    expect(evaluateRun(busyEvidence()).words).toMatch(
+      /^Every guarantee held: 129 operations through 2 faults/,
+    );
   });
 
   test('a run in which nothing succeeded is undecided', () => {
     const none = { operations: [], orders: [], held: [], leased: [], finalRevision: 0 };
-    expect(judged(none).result).toBe('undecided');
-    expect(judged(none).words).toMatch(/no operation succeeded \(0 operations through/);
-    expect(judged({ ...none, interrupted: true }).result).toBe('interrupted');
+    expect(verdictOf(none).result).toBe('undecided');
+    expect(verdictOf(none).words).toMatch(/no operation succeeded \(0 operations through/);
+    expect(verdictOf({ ...none, interrupted: true }).result).toBe('interrupted');
     const ofHistory = [
       'linearizable',
       'revisions',
@@ -48,13 +50,13 @@ describe('a verdict', () => {
       'locks',
       'leases',
     ];
-    expect(named(judged(none), 'skipped')).toEqual(ofHistory);
-    expect(named(judged({ leaderships: [] }), 'skipped')).toEqual(['replicas agree']);
+    expect(named(verdictOf(none), 'skipped')).toEqual(ofHistory);
+    expect(named(verdictOf({ leaderships: [] }), 'skipped')).toEqual(['replicas agree']);
   });
 
   test('counts use the right plural and digit grouping', () => {
     const words = (part: Partial<ChaosEvidence>, name: string): string | undefined =>
-      judged(part).checks.find((check) => check.name === name)?.words;
+      verdictOf(part).checks.find((check) => check.name === name)?.words;
     const one = evidence().leaderships.slice(0, 1);
     expect(one).toHaveLength(1);
     expect(words({ leaderships: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
@@ -69,7 +71,7 @@ describe('a verdict', () => {
   });
 
   test('a stale read is found, with the few operations that prove it', () => {
-    const verdict = judged({ operations: staleOperations() });
+    const verdict = verdictOf({ operations: staleOperations() });
     expect(verdict.result).toBe('violated');
     expect(named(verdict, 'violated')).toContain('linearizable');
     const proof = verdict.checks.find(({ name }) => name === 'linearizable')?.proof ?? [];
@@ -79,23 +81,23 @@ describe('a verdict', () => {
   });
 
   test('a lost write is found', () => {
-    const operations = soundOperations();
+    const operations = validOperations();
     operations[operations.length - 1] = operation('final', { op: 'get', k: key }, 9_000, 5, {
       st: 'ok',
       v: null,
       ver: 0,
     });
-    const verdict = judged({ operations });
+    const verdict = verdictOf({ operations });
     expect(named(verdict, 'violated')).toContain('durable');
     expect(named(verdict, 'violated')).toContain('linearizable');
   });
 
   test('a mirror with different keys is found', () => {
     const mirrored = { keys: 20, different: [], timesAnew: 0 };
-    expect(named(judged({ mirrored }), 'holds')).toContain('mirrored');
-    const verdict = judged({ mirrored: { ...mirrored, different: ['a', 'b'] } });
+    expect(named(verdictOf({ mirrored }), 'holds')).toContain('mirrored');
+    const verdict = verdictOf({ mirrored: { ...mirrored, different: ['a', 'b'] } });
     expect(named(verdict, 'violated')).toEqual(['mirrored']);
-    const late = judged({ mirrored: { ...mirrored, trouble: 'it did not end in time' } });
+    const late = verdictOf({ mirrored: { ...mirrored, trouble: 'it did not end in time' } });
     expect(late.checks.find(({ name }) => name === 'mirrored')).toMatchObject({
       ...{ about: 'liveness', result: 'violated' },
     });
@@ -105,7 +107,7 @@ describe('a verdict', () => {
     const [first] = evidence().held;
     if (first?.kind !== 'held') throw new Error('the evidence has no lock holder');
     const held = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
-    const verdict = judged({ held, finalRevision: 10 });
+    const verdict = verdictOf({ held, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
     expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(
       /c2\.holder acquired the lock/,
@@ -114,51 +116,51 @@ describe('a verdict', () => {
 
   test('a lease that ended early or never ended is found', () => {
     const leased = evidence().leased.map((record) => ({ ...record, looks: [{ found: 0, isAlive: true }] }));
-    expect(named(judged({ leased }), 'violated')).toEqual(['leases']);
-    expect(named(judged({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
-    const unread = judged({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
+    expect(named(verdictOf({ leased }), 'violated')).toEqual(['leases']);
+    expect(named(verdictOf({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
+    const unread = verdictOf({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
     expect(unread?.words).toMatch(/^1 lease with keys, .* the final read failed$/);
   });
 
   test('a write applied twice is found by key versions and by the revision count', () => {
-    const operations = soundOperations();
+    const operations = validOperations();
     operations[operations.length - 1] = operation('final', { op: 'get', k: key }, 9_000, 5, {
       st: 'ok',
       v: 'e',
       mod: 5,
       ver: 2,
     });
-    expect(named(judged({ operations, finalRevision: 9 }), 'violated')).toContain('exactly once');
+    expect(named(verdictOf({ operations, finalRevision: 9 }), 'violated')).toContain('exactly once');
     // The acknowledged writes and the one with an unknown outcome bound the final revision on both sides.
-    expect(judged({ finalRevision: 9 }).result).toBe('holds');
+    expect(verdictOf({ finalRevision: 9 }).result).toBe('holds');
     for (const finalRevision of [7, 10]) {
-      expect(named(judged({ finalRevision }), 'violated')).toEqual(['exactly once']);
+      expect(named(verdictOf({ finalRevision }), 'violated')).toEqual(['exactly once']);
     }
   });
 
   test('diverging replicas, failure to converge and an unexpected exit are found', () => {
-    expect(named(judged({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual([
+    expect(named(verdictOf({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual([
       'replicas agree',
     ]);
-    const apart = judged({ convergence: { kind: 'not', reason: 'no leader' }, finalRevision: undefined });
+    const apart = verdictOf({ convergence: { kind: 'not', reason: 'no leader' }, finalRevision: undefined });
     expect(named(apart, 'violated')).toEqual(['recovers']);
     // The keys that could be read are still compared.
     expect(named(apart, 'skipped')).toEqual([]);
     const unread = { convergence: { kind: 'not', reason: 'no leader' }, unreadKeys: [key] } as const;
-    const operations = soundOperations().slice(0, -1);
-    expect(named(judged({ ...unread, operations, finalRevision: undefined }), 'skipped')).toEqual([
+    const operations = validOperations().slice(0, -1);
+    expect(named(verdictOf({ ...unread, operations, finalRevision: undefined }), 'skipped')).toEqual([
       'durable',
     ]);
-    expect(named(judged({ unreadKeys: [key] }), 'violated')).toEqual(['recovers']);
+    expect(named(verdictOf({ unreadKeys: [key] }), 'violated')).toEqual(['recovers']);
     const exit = { nodeId: 'n1', how: 'code 1', lastLine: 'INTERNAL: a bug' };
-    expect(named(judged({ exits: [exit] }), 'violated')).toEqual(['nodes stay up']);
+    expect(named(verdictOf({ exits: [exit] }), 'violated')).toEqual(['nodes stay up']);
     const failed = (code: string, isOutOfSpace: boolean, faults: readonly FaultRecord[] = []): unknown =>
-      judged({ exits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
+      verdictOf({ exits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
     expect(failed('INTERNAL', false)).toBe('violated');
     expect(failed('DISK', true)).toBe('holds');
     // Log text is only for display and does not affect the verdict.
     const words = { ...exit, lastLine: 'cannot create x: ENOSPC' };
-    expect(named(judged({ exits: [words] }), 'violated')).toEqual(['nodes stay up']);
+    expect(named(verdictOf({ exits: [words] }), 'violated')).toEqual(['nodes stay up']);
     expect(failed('CORRUPT', false)).toBe('violated');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n1'] })])).toBe('holds');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n2'] })])).toBe('violated');
@@ -167,29 +169,29 @@ describe('a verdict', () => {
   test('undetected corruption is found', () => {
     const damage = fault({ kind: 'damage', words: 'bit 3 of byte 9 flipped' });
     const noticed = (atNs: number): ChaosEvidence['noticed'] => [{ nodeId: 'n1', atNs }];
-    expect(named(judged({ faults: [damage] }), 'violated')).toEqual(['damage is noticed']);
-    expect(named(judged({ faults: [damage], noticed: noticed(loadFromNs) }), 'violated')).toHaveLength(1);
-    expect(judged({ faults: [damage], noticed: noticed(damage.toNs + 1) }).result).toBe('holds');
+    expect(named(verdictOf({ faults: [damage] }), 'violated')).toEqual(['damage is noticed']);
+    expect(named(verdictOf({ faults: [damage], noticed: noticed(loadFromNs) }), 'violated')).toHaveLength(1);
+    expect(verdictOf({ faults: [damage], noticed: noticed(damage.toNs + 1) }).result).toBe('holds');
     const again = { ...damage, id: 2, fromNs: damage.toNs + 5, toNs: damage.toNs + 9 };
-    const both = judged({ faults: [damage, again], noticed: noticed(damage.toNs + 1) });
+    const both = verdictOf({ faults: [damage, again], noticed: noticed(damage.toNs + 1) });
     expect(named(both, 'violated')).toHaveLength(1);
   });
 
   test('a violation that missing operations could explain is undecided', () => {
     const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
     const lostLoad = 'load process c3 ended with SIGTERM';
-    expect(judged({ ...part, lostLoad }).result).toBe('interrupted');
-    const verdict = judged({ ...part, lostLoad, operations: staleOperations() });
+    expect(verdictOf({ ...part, lostLoad }).result).toBe('interrupted');
+    const verdict = verdictOf({ ...part, lostLoad, operations: staleOperations() });
     expect(verdict.result).toBe('undecided');
     const found = verdict.checks.find(({ name }) => name === 'linearizable');
     expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, so its last operations are missing/);
     // Violations in the nodes' own status do not depend on the history.
-    expect(judged({ ...part, lostLoad, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
+    expect(verdictOf({ ...part, lostLoad, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
   });
 
   test('an interrupted run does not pass', () => {
     const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
-    expect(judged(part).result).toBe('interrupted');
-    expect(judged({ ...part, operations: staleOperations() }).result).toBe('violated');
+    expect(verdictOf(part).result).toBe('interrupted');
+    expect(verdictOf({ ...part, operations: staleOperations() }).result).toBe('violated');
   });
 });

@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { ranked, rankingLines } from '../../src/cli/backups/ranking.js';
-import { factsOf, type ReadBackup } from '../../src/cli/backups/description.js';
+import { metadataLines, type ReadBackup } from '../../src/cli/backups/description.js';
 import { save } from '../../src/cli/backups/save.js';
 import { backupOf, header } from '../backup/samples.js';
 
@@ -45,7 +45,7 @@ describe('ranking backups', () => {
     const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
     expect(lines).toContain('n1 is the most up to date: up to entry 125 of term 4');
     expect(lines).toContain('Entries after 120 may never have been acknowledged');
-    expect(factsOf(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
+    expect(metadataLines(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
       /2 h ago[^]*the last 5 entries may be uncommitted/,
     );
   });
@@ -60,9 +60,9 @@ describe('ranking backups', () => {
 
 // Some file systems report a full disk only at sync.
 test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous backup', async (call) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-full-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'daily.backup');
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-full-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'daily.backup');
   writeFileSync(file, 'of yesterday');
   await using handle = await open(file);
   const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
@@ -74,16 +74,21 @@ test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous 
     code: 'DISK',
     message: `cannot write ${file}: no space left on device; free some disk space, or write it elsewhere`,
   });
-  expect(readdirSync(folder)).toEqual(['daily.backup']);
+  expect(readdirSync(directory)).toEqual(['daily.backup']);
   expect(readFileSync(file, 'utf8')).toBe('of yesterday');
   expect(source.destroyed).toBe(true);
 });
 
 test('Ctrl-C stops a backup whose source ignores the signal, and leaves no file', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-ended-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-ended-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   const source = Object.assign(Readable.from([backupOf([])]), { header });
-  const options = { file: join(folder, 'a'), rateLimit: undefined, json: true, signal: AbortSignal.abort() };
+  const options = {
+    file: join(directory, 'a'),
+    rateLimit: undefined,
+    json: true,
+    signal: AbortSignal.abort(),
+  };
   await expect(save(source, options)).rejects.toMatchObject({ name: 'AbortError' });
-  expect(readdirSync(folder)).toEqual([]);
+  expect(readdirSync(directory)).toEqual([]);
 });

@@ -9,9 +9,9 @@ import { runLoad, type LoadResult, type Workload } from '../../src/cli/bench/loa
 import { compareReports, differences, readReport, reportLines } from '../../src/cli/bench/report.js';
 import type { BenchReport, BenchResult } from '../../src/cli/bench/report.js';
 import type { KvorumClient } from '../../src/client/index.js';
-import { endAll, temporaryFolder } from '../e2e/processes.js';
+import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** How often each key was chosen, most often first. */
 function counts(distribution: (typeof keyDistributions)[number], keys: number, requests: number): number[] {
@@ -137,7 +137,7 @@ describe('a comparison', () => {
   });
 
   test('rejects a file that is not a report, with the reason', () => {
-    const path = join(temporaryFolder(), 'earlier.json');
+    const path = join(temporaryDirectory(), 'earlier.json');
     expect(() => readReport(path)).toThrow(/earlier\.json cannot be read \(ENOENT/);
     for (const [text, reason] of [
       ['{', 'cannot be read'],

@@ -1,11 +1,11 @@
 // Tests the progress that `kvorum start --join` prints while its node catches up.
 
 import { expect, test } from 'vitest';
-import { showCatchUp, type CatchUpLook } from '../../src/cli/terminal/catch-up.js';
+import { showCatchUp, type CatchUpSample } from '../../src/cli/terminal/catch-up.js';
 
 const empty = { entriesBehind: 900, trouble: '', commitIndex: 0, appliedIndex: 0, snapshotBytes: 0 };
 
-async function linesOf(lookAt: (ms: number) => CatchUpLook | undefined): Promise<string[]> {
+async function linesOf(lookAt: (ms: number) => CatchUpSample | undefined): Promise<string[]> {
   const lines: string[] = [];
   let nowMs = 0;
   await showCatchUp({

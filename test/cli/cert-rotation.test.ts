@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Credentials, type CredentialTexts } from '../../src/certificates/credentials.js';
-import { initAuthority } from '../../src/cli/certificates/authority.js';
+import { initCa } from '../../src/cli/certificates/ca.js';
 import { createFile, replaceFile } from '../../src/cli/certificates/files.js';
 import { localCertificates } from '../../src/cli/certificates/local.js';
-import { makeCertificates, signRequests } from '../../src/cli/certificates/making.js';
+import { issueCertificates, signRequests } from '../../src/cli/certificates/issue.js';
 import { renewCertificates } from '../../src/cli/certificates/renewal.js';
 import { nextStep, takeStep } from '../../src/cli/certificates/rotation.js';
 import { createProgram } from '../../src/cli/main.js';
@@ -42,15 +42,15 @@ vi.mock('node:fs', async (importActual) => {
 /** The user's response to prompts. */
 const typed = vi.hoisted(() => ({ answer: '' }));
 
-vi.mock('../../src/cli/terminal/question.js', () => ({ ask: () => Promise.resolve(typed.answer) }));
+vi.mock('../../src/cli/terminal/prompt.js', () => ({ ask: () => Promise.resolve(typed.answer) }));
 
 const nowMs = Date.now();
 let root: string;
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'kvorum-rotation-'));
-  folder = join(root, 'certs');
+  directory = join(root, 'certs');
 });
 
 afterEach(() => {
@@ -83,18 +83,18 @@ function cutAtEachCall(work: () => unknown, afterCut: () => void): number {
 }
 
 const make = (kind: 'node' | 'user', ...names: string[]): unknown =>
-  makeCertificates(folder, { kind, names, hosts: [], cluster: undefined, days: 365 }, nowMs);
+  issueCertificates(directory, { kind, names, hosts: [], cluster: undefined, days: 365 }, nowMs);
 
 type Shown = Pick<CredentialTexts, 'certificate' | 'key'>;
 
 const textOf = (name: string): { source: string; text: string } => ({
   source: name,
-  text: readFileSync(join(folder, name), 'utf8'),
+  text: readFileSync(join(directory, name), 'utf8'),
 });
 
 /** The certificates that the directory's nodes and users present. */
 function shownBy(): Shown[] {
-  const names = readdirSync(folder).filter((name) => /^(node|user)-.*\.crt$/.test(name));
+  const names = readdirSync(directory).filter((name) => /^(node|user)-.*\.crt$/.test(name));
   return names.map((name) => ({ certificate: textOf(name), key: textOf(name.replace(/crt$/, 'key')) }));
 }
 
@@ -107,9 +107,9 @@ function expectTrust(trusted: readonly { source: string; text: string }[], shown
 describe('after a crash at any write', () => {
   test('the CA exists, or the same command creates it', () => {
     const calls = cutAtEachCall(
-      () => initAuthority(folder, 'shop', 10, nowMs),
+      () => initCa(directory, 'shop', 10, nowMs),
       () => {
-        if (!existsSync(join(folder, 'ca.crt'))) initAuthority(folder, 'shop', 10, nowMs);
+        if (!existsSync(join(directory, 'ca.crt'))) initCa(directory, 'shop', 10, nowMs);
         make('node', 'n1');
         expectTrust([textOf('ca.crt')], shownBy());
       },
@@ -118,19 +118,19 @@ describe('after a crash at any write', () => {
   });
 
   test('existing certificates work, and the same command creates the rest', () => {
-    initAuthority(folder, 'shop', 10, nowMs);
+    initCa(directory, 'shop', 10, nowMs);
     const names = ['n1', 'n2'];
     cutAtEachCall(
       () => make('node', ...names),
       () => {
-        const isMissing = (name: string): boolean => !existsSync(join(folder, `node-${name}.crt`));
+        const isMissing = (name: string): boolean => !existsSync(join(directory, `node-${name}.crt`));
         make('node', ...names.filter(isMissing));
         expect(shownBy()).toHaveLength(2);
         expectTrust([textOf('ca.crt')], shownBy());
       },
     );
     cutAtEachCall(
-      () => renewCertificates(folder, { names: [], isAll: true }, nowMs),
+      () => renewCertificates(directory, { names: [], isAll: true }, nowMs),
       () => expectTrust([textOf('ca.crt')], shownBy()),
     );
   });
@@ -145,14 +145,14 @@ describe('after a crash at any write', () => {
   });
 
   test('the same command creates or signs the request', () => {
-    initAuthority(folder, 'shop', 10, nowMs);
+    initCa(directory, 'shop', 10, nowMs);
     const far = join(root, 'far');
     const request = join(far, 'user-ann.request');
     const ask = (): unknown => {
       const cluster = { path: 'cluster.json', name: 'shop', hosts: new Map() };
-      return makeCertificates(far, { kind: 'user', names: ['ann'], hosts: [], cluster, days: 1 }, nowMs);
+      return issueCertificates(far, { kind: 'user', names: ['ann'], hosts: [], cluster, days: 1 }, nowMs);
     };
-    const sign = (): unknown => signRequests(folder, [request], 1, nowMs);
+    const sign = (): unknown => signRequests(directory, [request], 1, nowMs);
     cutAtEachCall(ask, () => {
       if (!existsSync(request)) ask();
       sign();
@@ -163,7 +163,7 @@ describe('after a crash at any write', () => {
 
 describe('during a CA rotation', () => {
   beforeEach(() => {
-    initAuthority(folder, 'shop', 3_650, nowMs);
+    initCa(directory, 'shop', 3_650, nowMs);
     make('node', 'n1');
     make('user', 'ann');
   });
@@ -174,69 +174,69 @@ describe('during a CA rotation', () => {
       // All parties have completed the previous step, and receive this one at different times.
       const [before, shown] = [textOf('ca.crt'), shownBy()];
       const expectAllTrust = (): void => expectTrust([before, textOf('ca.crt')], [...shown, ...shownBy()]);
-      expect(nextStep(folder, nowMs)).toBe(step);
+      expect(nextStep(directory, nowMs)).toBe(step);
       const calls = cutAtEachCall(
-        () => takeStep(folder, step, nowMs),
+        () => takeStep(directory, step, nowMs),
         () => {
           expectAllTrust();
           make('user', 'new');
           expectAllTrust();
-          const next = nextStep(folder, nowMs);
+          const next = nextStep(directory, nowMs);
           expect([step, (step % 3) + 1]).toContain(next);
-          if (next === step) takeStep(folder, step, nowMs);
-          expect(nextStep(folder, nowMs)).toBe((step % 3) + 1);
+          if (next === step) takeStep(directory, step, nowMs);
+          expect(nextStep(directory, nowMs)).toBe((step % 3) + 1);
           expectAllTrust();
         },
       );
       expect(calls).toBeGreaterThan(5);
       expectAllTrust();
     }
-    expect(readdirSync(folder).filter((name) => name.startsWith('ca'))).toEqual(['ca.crt', 'ca.key']);
+    expect(readdirSync(directory).filter((name) => name.startsWith('ca'))).toEqual(['ca.crt', 'ca.key']);
     expect(() => expectTrust([{ source: 'old', text: first }], shownBy())).toThrow('was not issued by');
   });
 
   test('a certificate renewed after step 1 is trusted by parties that only know the old CA', () => {
     const before = textOf('ca.crt');
-    takeStep(folder, 1, nowMs);
-    renewCertificates(folder, { names: [], isAll: true }, nowMs);
+    takeStep(directory, 1, nowMs);
+    renewCertificates(directory, { names: [], isAll: true }, nowMs);
     expectTrust([before, textOf('ca.crt')], shownBy());
   });
 
   test('other CAs stay trusted, and denied certificates do not block the rotation', async () => {
     const other = join(root, 'other');
-    initAuthority(other, 'company', 10, nowMs);
+    initCa(other, 'company', 10, nowMs);
     const company = readFileSync(join(other, 'ca.crt'), 'utf8');
-    replaceFile(join(folder, 'ca.crt'), `${textOf('ca.crt').text}${company}`, 'open');
-    createFile(join(folder, 'denied'), 'kvorum://shop/user/ann\n', 'open');
+    replaceFile(join(directory, 'ca.crt'), `${textOf('ca.crt').text}${company}`, 'open');
+    createFile(join(directory, 'denied'), 'kvorum://shop/user/ann\n', 'open');
     for (const step of [1, 2, 3] as const) {
-      expect(nextStep(folder, nowMs)).toBe(step);
-      takeStep(folder, step, nowMs);
+      expect(nextStep(directory, nowMs)).toBe(step);
+      takeStep(directory, step, nowMs);
     }
     expect(textOf('ca.crt').text).toContain(company);
     expect(textOf('ca.crt').text.match(/BEGIN/g)).toHaveLength(2);
-    expect(nextStep(folder, nowMs)).toBe(1);
+    expect(nextStep(directory, nowMs)).toBe(1);
   });
 
   test('the old CA is never mistaken for the new one when the new key is missing', () => {
     const laterMs = nowMs + 60_000;
-    const [oldKey, nextKey] = [textOf('ca.key').text, join(folder, 'ca-next.key')];
-    takeStep(folder, 1, laterMs);
+    const [oldKey, nextKey] = [textOf('ca.key').text, join(directory, 'ca-next.key')];
+    takeStep(directory, 1, laterMs);
     // Only ca.crt and ca.key were kept.
     const newKey = textOf('ca-next.key').text;
     rmSync(nextKey);
-    expect(() => nextStep(folder, laterMs)).toThrow(`restore it as ${nextKey}`);
+    expect(() => nextStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
     createFile(nextKey, newKey, 'secret');
-    takeStep(folder, nextStep(folder, laterMs), laterMs);
-    expect(nextStep(folder, laterMs)).toBe(3);
+    takeStep(directory, nextStep(directory, laterMs), laterMs);
+    expect(nextStep(directory, laterMs)).toBe(3);
     // The restored backup is the old CA's key.
-    replaceFile(join(folder, 'ca.key'), oldKey, 'secret');
-    expect(() => nextStep(folder, laterMs)).toThrow(`restore it as ${nextKey}`);
+    replaceFile(join(directory, 'ca.key'), oldKey, 'secret');
+    expect(() => nextStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
   });
 
   test('the old CA may expire before the new one signs', () => {
-    takeStep(folder, 1, nowMs);
+    takeStep(directory, 1, nowMs);
     const laterMs = nowMs + 3_651 * 86_400_000;
-    expect(nextStep(folder, laterMs)).toBe(2);
+    expect(nextStep(directory, laterMs)).toBe(2);
   });
 });
 
@@ -252,14 +252,14 @@ describe('kvorum cert rotate', () => {
     for (const stream of [process.stdout, process.stderr]) {
       vi.spyOn(stream, 'write').mockImplementation((text) => (said += String(text)) !== '');
     }
-    const argv = ['cert', 'rotate', '--folder', folder, ...flags];
+    const argv = ['cert', 'rotate', '--folder', directory, ...flags];
     await (await createProgram(argv, true)).parseAsync(argv, { from: 'user' });
     vi.restoreAllMocks();
     return said;
   }
 
   test('prints what to do between its steps, and asks for confirmation', async () => {
-    initAuthority(folder, 'shop', 3_650, nowMs);
+    initCa(directory, 'shop', 3_650, nowMs);
     make('node', 'n1');
     Object.assign(process.stdin, { isTTY: false });
     expect(await rotate()).toMatch(
@@ -283,23 +283,23 @@ describe('kvorum cert rotate', () => {
 describe('a file', () => {
   test('gets its final name only after its content is synced', () => {
     power.calls.length = 0;
-    mkdirSync(folder);
-    replaceFile(join(folder, 'a'), 'x', 'open');
+    mkdirSync(directory);
+    replaceFile(join(directory, 'a'), 'x', 'open');
     const folderCalls = process.platform === 'win32' ? [] : ['openSync', 'fsyncSync'];
     const fileCalls = ['openSync', 'writeFileSync', 'fsyncSync', 'renameSync'];
     expect(power.calls).toEqual(['mkdirSync', ...fileCalls, ...folderCalls]);
   });
 
   test('is never overwritten on creation, with or without hard links', () => {
-    mkdirSync(folder);
+    mkdirSync(directory);
     for (const hasLinks of [true, false]) {
       power.hasLinks = hasLinks;
-      const path = join(folder, `a${String(hasLinks)}`);
+      const path = join(directory, `a${String(hasLinks)}`);
       createFile(path, 'mine', 'secret');
       expect(() => createFile(path, 'yours', 'secret')).toThrow(`cannot create ${path}`);
       expect(readFileSync(path, 'utf8')).toBe('mine');
     }
     power.hasLinks = true;
-    expect(readdirSync(folder)).toEqual(['afalse', 'atrue']);
+    expect(readdirSync(directory)).toEqual(['afalse', 'atrue']);
   });
 });

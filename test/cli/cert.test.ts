@@ -18,8 +18,8 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { fingerprintOf, judge, keyFingerprintOf } from '../../src/certificates/judge.js';
-import { requestOf } from '../../src/certificates/request.js';
+import { fingerprintOf, verifyCertificate, keyFingerprintOf } from '../../src/certificates/verify.js';
+import { createRequest } from '../../src/certificates/request.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeOf, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
@@ -51,7 +51,7 @@ async function cert(...parts: string[]): Promise<Said> {
     said.out += String(text);
     return true;
   });
-  const words = vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
+  const message = vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
     said.words += String(text);
     return true;
   });
@@ -60,7 +60,7 @@ async function cert(...parts: string[]): Promise<Said> {
     await (await createProgram(argv, true)).parseAsync(argv, { from: 'user' });
   } finally {
     out.mockRestore();
-    words.mockRestore();
+    message.mockRestore();
   }
   expect(said.out + said.words).not.toContain('PRIVATE');
   return said;
@@ -74,21 +74,21 @@ async function certJson(...parts: string[]): Promise<Record<string, unknown>[]> 
 }
 
 /** Expects a usage error with this message, and that no file changes. */
-async function expectRefusal(words: string | RegExp, ...parts: string[]): Promise<void> {
+async function expectRejection(message: string | RegExp, ...parts: string[]): Promise<void> {
   const before = filesBelow('.');
   const error: unknown = await cert(...parts).then(
     () => expect.unreachable('it was not refused'),
     (thrown: unknown) => thrown,
   );
-  expect((error as Error).message).toMatch(words);
+  expect((error as Error).message).toMatch(message);
   expect(exitCodeOf(error)).toBe(exitCodes.usage);
   expect(filesBelow('.')).toEqual(before);
 }
 
-function filesBelow(folder: string): Record<string, string> {
-  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort();
-  const files = names.filter((name) => statSync(join(folder, name)).isFile());
-  return Object.fromEntries(files.map((name) => [name, readFileSync(join(folder, name), 'utf8')]));
+function filesBelow(directory: string): Record<string, string> {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort();
+  const files = names.filter((name) => statSync(join(directory, name)).isFile());
+  return Object.fromEntries(files.map((name) => [name, readFileSync(join(directory, name), 'utf8')]));
 }
 
 const textOf = (path: string): { source: string; text: string } => ({
@@ -98,17 +98,17 @@ const textOf = (path: string): { source: string; text: string } => ({
 const certificateAt = (path: string): X509Certificate => new X509Certificate(readFileSync(path));
 
 /** Loads the credentials of a node or user. Throws if they are unusable. */
-function credentialsOf(name: string, folder = 'certs'): Credentials {
-  const [certificate, key] = [`${folder}/${name}.crt`, `${folder}/${name}.key`].map(textOf);
-  return new Credentials({ ca: textOf(`${folder}/ca.crt`), certificate, key }, Date.now());
+function credentialsOf(name: string, directory = 'certs'): Credentials {
+  const [certificate, key] = [`${directory}/${name}.crt`, `${directory}/${name}.key`].map(textOf);
+  return new Credentials({ ca: textOf(`${directory}/ca.crt`), certificate, key }, Date.now());
 }
 
-function expectStrict(name: string, folder = 'certs'): void {
+function expectStrict(name: string, directory = 'certs'): void {
   if (!hasOpenssl) return;
   const purpose = name.startsWith('node') ? 'sslserver' : 'sslclient';
-  const options = ['-x509_strict', '-purpose', purpose, '-CAfile', `${folder}/ca.crt`];
-  const { stdout, stderr } = spawnSync('openssl', ['verify', ...options, `${folder}/${name}.crt`]);
-  expect(`${stdout}${stderr}`).toBe(`${folder}/${name}.crt: OK\n`);
+  const options = ['-x509_strict', '-purpose', purpose, '-CAfile', `${directory}/ca.crt`];
+  const { stdout, stderr } = spawnSync('openssl', ['verify', ...options, `${directory}/${name}.crt`]);
+  expect(`${stdout}${stderr}`).toBe(`${directory}/${name}.crt: OK\n`);
 }
 
 const rules = { cluster: 'shop', names: new Map(), denied: new Set<string>() };
@@ -128,20 +128,20 @@ describe('a CA', () => {
 
   test('is created only once per directory', async () => {
     await cert('init', 'shop', '--folder', 'a b');
-    await expectRefusal(
+    await expectRejection(
       "a b/ca.crt already exists: kvorum cert rotate --folder 'a b' replaces",
       ...['init', 'shop', '--folder', 'a b'],
     );
     await cert('init', 'other', '--days', '10');
     expect((await certJson('show'))[0]).toMatchObject({ daysLeft: 10 });
-    await expectRefusal('"a/b" is not a valid cluster name', 'init', 'a/b', '--folder', 'new');
+    await expectRejection('"a/b" is not a valid cluster name', 'init', 'a/b', '--folder', 'new');
   });
 
   test('reuses a key that a crash left without a certificate', async () => {
     await cert('init', 'shop');
     const key = readFileSync('certs/ca.key', 'utf8');
     rmSync('certs/ca.crt');
-    await expectRefusal('certs/ca.crt does not exist: kvorum cert init creates it', 'node', 'n1');
+    await expectRejection('certs/ca.crt does not exist: kvorum cert init creates it', 'node', 'n1');
     await cert('init', 'shop');
     expect(readFileSync('certs/ca.key', 'utf8')).toBe(key);
     await cert('node', 'n1');
@@ -165,13 +165,16 @@ describe('nodes and users', () => {
     expect(second?.['hosts']).toEqual(['db.example.com', '10.0.0.7', 'fd00::2', ...own]);
     expect(first).toMatchObject({ identity: 'kvorum://shop/node/n1', certificate: 'certs/node-n1.crt' });
     const certificate = certificateAt('certs/node-n2.crt');
-    expect(judge(certificate, rules)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
+    expect(verifyCertificate(certificate, rules)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
     expect([certificate.checkIP('fd00::2'), certificate.checkHost('localhost')]).toEqual([
       'fd00::2',
       'localhost',
     ]);
     await cert('user', 'orders', 'ann', '--days', '7');
-    expect(judge(certificateAt('certs/user-ann.crt'), rules)).toMatchObject({ kind: 'user', name: 'ann' });
+    expect(verifyCertificate(certificateAt('certs/user-ann.crt'), rules)).toMatchObject({
+      kind: 'user',
+      name: 'ann',
+    });
     expect((await certJson('show', 'certs/user-ann.crt'))[0]).toMatchObject({ daysLeft: 7, hosts: [] });
     for (const name of ['node-n1', 'node-n2', 'user-orders', 'user-ann']) {
       credentialsOf(name);
@@ -182,13 +185,13 @@ describe('nodes and users', () => {
 
   test('are all rejected if one of them is invalid', async () => {
     await cert('node', 'n1');
-    await expectRefusal('certs/node-n1.crt already exists: kvorum cert renew n1', 'node', 'n2', 'n1');
-    await expectRefusal('"n/2" is not a valid name', 'node', 'n3', 'n/2');
+    await expectRejection('certs/node-n1.crt already exists: kvorum cert renew n1', 'node', 'n2', 'n1');
+    await expectRejection('"n/2" is not a valid name', 'node', 'n3', 'n/2');
     for (const host of ['db1:7401', '256.1.1.1', '*.shop', '-a', 'a..b', 'a b', 'x'.repeat(64), '']) {
-      await expectRefusal('is not a valid host for n3', 'node', 'n3', '--host', host);
+      await expectRejection('is not a valid host for n3', 'node', 'n3', '--host', host);
     }
     const many = Array.from({ length: 98 }, (_, index) => ['--host', `h${index}`]).flat();
-    await expectRefusal('n3 has 101 hosts; a certificate can list at most 100', 'node', 'n3', ...many);
+    await expectRejection('n3 has 101 hosts; a certificate can list at most 100', 'node', 'n3', ...many);
   });
 
   test.each([
@@ -206,16 +209,16 @@ describe('nodes and users', () => {
     ['{"members":[{}]}', 'members.0.id is missing: it must be a string'],
     ['{', 'cluster.json is not JSON'],
     [Buffer.of(0x61, 0xff), 'cluster.json is not valid UTF-8 text'],
-  ])('are rejected with the cluster file %s', async (content, words) => {
+  ])('are rejected with the cluster file %s', async (content, message) => {
     writeFileSync('cluster.json', content);
-    await expectRefusal(words, 'node', 'n2', '--cluster', 'cluster.json');
+    await expectRejection(message, 'node', 'n2', '--cluster', 'cluster.json');
   });
 
   test('are rejected while they are on the deny list', async () => {
     writeFileSync('certs/denied', '# left in May\nkvorum://shop/user/ann # stolen\n');
-    await expectRefusal('kvorum://shop/user/ann is denied in certs/denied', 'user', 'ann');
+    await expectRejection('kvorum://shop/user/ann is denied in certs/denied', 'user', 'ann');
     writeFileSync('certs/denied', 'ann\n');
-    await expectRefusal('certs/denied: line 1 must be a URI', 'user', 'ann');
+    await expectRejection('certs/denied: line 1 must be a URI', 'user', 'ann');
   });
 
   test('keep a key that has no certificate yet', async () => {
@@ -226,11 +229,11 @@ describe('nodes and users', () => {
     expect(credentialsOf('user-ann').forTls().key).toBe(pem);
     const { privateKey: weak } = generateKeyPairSync('ec', { namedCurve: 'secp224r1' });
     writeFileSync('certs/node-n1.key', weak.export({ type: 'pkcs8', format: 'pem' }));
-    await expectRefusal('the key of kvorum://shop/node/n1 is not accepted: its curve is', 'node', 'n1');
+    await expectRejection('the key of kvorum://shop/node/n1 is not accepted: its curve is', 'node', 'n1');
     const passphrase = 'so secret';
     const locked = privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase });
     writeFileSync('certs/user-bob.key', locked);
-    await expectRefusal(
+    await expectRejection(
       'certs/user-bob.key is encrypted, and kvorum cert does not support passphrases',
       'user',
       'bob',
@@ -258,23 +261,26 @@ describe('when the CA is on another machine', () => {
     copyFileSync('node-n1.crt', 'far/certs/node-n1.crt');
     credentialsOf('node-n1', 'far/certs');
     expectStrict('node-n1', 'far/certs');
-    await expectRefusal('node-n1.crt already exists', 'node', 'n1', ...far);
+    await expectRejection('node-n1.crt already exists', 'node', 'n1', ...far);
   });
 
   test('a request is rejected if it was modified or does not match its file name', async () => {
     await cert('node', 'n1', ...far);
     const path = 'far/certs/node-n1.request';
     const request = readFileSync(path, 'utf8');
-    const refuse = async (text: string, words: string | RegExp, at = path): Promise<void> => {
+    const refuse = async (text: string, message: string | RegExp, at = path): Promise<void> => {
       writeFileSync(at, text);
-      await expectRefusal(words, 'sign', at);
+      await expectRejection(message, 'sign', at);
     };
     const asks = (
       identity: { cluster?: string; kind?: 'node' | 'user'; name?: string },
       hosts: string[] = [],
     ) => {
       const key = createPrivateKey(readFileSync('far/certs/node-n1.key'));
-      return requestOf({ identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts }, key);
+      return createRequest(
+        { identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts },
+        key,
+      );
     };
     const changed = 'has an invalid signature';
     await refuse(request.replace('node/n1', 'node/n2'), changed, 'far/certs/node-n2.request');
@@ -308,7 +314,11 @@ describe('when the CA is on another machine', () => {
     expect(certificateAt('far/certs/node-n1.crt').serialNumber).not.toBe(earlier.serialNumber);
     const stolen = certificateAt('far/certs/node-n1.crt').fingerprint256;
     writeFileSync('certs/denied', stolen);
-    await expectRefusal('cannot be signed: the certificate of kvorum://shop/node/n1 is denied', 'sign', path);
+    await expectRejection(
+      'cannot be signed: the certificate of kvorum://shop/node/n1 is denied',
+      'sign',
+      path,
+    );
     rmSync('certs/denied');
     for (const name of ['node-n1.key', 'node-n1.request']) rmSync(`far/certs/${name}`);
     rmSync('far/certs/node-n1.crt');
@@ -316,23 +326,23 @@ describe('when the CA is on another machine', () => {
     await cert('sign', path);
     await cert('node', 'n1', '--folder', 'certs');
     copyFileSync('certs/node-n1.crt', 'far/certs/node-n1.crt');
-    await expectRefusal('already exists for a different key than that of', 'sign', path);
+    await expectRejection('already exists for a different key than that of', 'sign', path);
   });
 
   test('a weak key is not signed', async () => {
     const { privateKey: key } = generateKeyPairSync('rsa', { modulusLength: 1_024 });
     const identity = { cluster: 'shop', kind: 'user', name: 'ann' } as const;
-    writeFileSync('user-ann.request', requestOf({ identity, hosts: [] }, key));
-    await expectRefusal('a key of 1024 bits is below the minimum of 2048', 'sign', 'user-ann.request');
+    writeFileSync('user-ann.request', createRequest({ identity, hosts: [] }, key));
+    await expectRejection('a key of 1024 bits is below the minimum of 2048', 'sign', 'user-ann.request');
     const { privateKey } = generateKeyPairSync('ed25519');
-    writeFileSync('user-ann.request', requestOf({ identity, hosts: [] }, privateKey));
+    writeFileSync('user-ann.request', createRequest({ identity, hosts: [] }, privateKey));
     await cert('sign', 'user-ann.request');
-    expect(judge(certificateAt('user-ann.crt'), rules)).toEqual(identity);
+    expect(verifyCertificate(certificateAt('user-ann.crt'), rules)).toEqual(identity);
   });
 
   test('the cluster name must be known', async () => {
     rmSync('far/certs/ca.crt');
-    await expectRefusal('cannot determine the cluster name from far/certs/ca.crt', 'user', 'ann', ...far);
+    await expectRejection('cannot determine the cluster name from far/certs/ca.crt', 'user', 'ann', ...far);
     writeFileSync('cluster.json', '{"name":"shop","members":[{"id":"n1","address":"a:1"}]}');
     const [made] = await certJson('user', 'ann', '--cluster', 'cluster.json', ...far);
     expect(made).toEqual({
@@ -340,7 +350,7 @@ describe('when the CA is on another machine', () => {
       hosts: [],
       request: 'far/certs/user-ann.request',
     });
-    await expectRefusal(
+    await expectRejection(
       'user-ann.request already exists',
       'user',
       'ann',
@@ -348,8 +358,8 @@ describe('when the CA is on another machine', () => {
       '--cluster',
       'cluster.json',
     );
-    await expectRefusal('ca.key does not exist', 'sign', 'far/certs/user-ann.request', ...far);
-    await expectRefusal('far/certs/ca.key does not exist', 'rotate', ...far);
+    await expectRejection('ca.key does not exist', 'sign', 'far/certs/user-ann.request', ...far);
+    await expectRejection('far/certs/ca.key does not exist', 'rotate', ...far);
   });
 });
 
@@ -391,7 +401,7 @@ describe('certificates are renewed', () => {
     expect(() => credentialsOf('node-n1')).toThrow('has expired');
     await cert('renew');
     credentialsOf('node-n1');
-    await expectRefusal(
+    await expectRejection(
       'certs has no certificate for n9; it has certificates for n1, n2, ann',
       'renew',
       'n9',
@@ -400,10 +410,10 @@ describe('certificates are renewed', () => {
     expect((await certJson('show', 'certs/node-n1.crt'))[0]).toMatchObject({
       hosts: ['db7', 'localhost', '10.0.0.7', '127.0.0.1', '::1'],
     });
-    await expectRefusal('--host is for nodes, and ann is a user', 'renew', 'n1', 'ann', '--host', 'db8');
-    await expectRefusal('--host needs the names of nodes', 'renew', '--host', 'db8');
+    await expectRejection('--host is for nodes, and ann is a user', 'renew', 'n1', 'ann', '--host', 'db8');
+    await expectRejection('--host needs the names of nodes', 'renew', '--host', 'db8');
     expect((await certJson('show', 'certs/node-n1.crt'))[0]?.['hosts']).toContain('db7');
-    await expectRefusal('give names or --all, not both', 'renew', 'n1', '--all');
+    await expectRejection('give names or --all, not both', 'renew', 'n1', '--all');
   });
 
   test('only if the CA signed them and they are not denied', async () => {
@@ -417,14 +427,14 @@ describe('certificates are renewed', () => {
     expect(renewed(before)).toEqual([true, true, false]);
     expect(out).toMatch(/^kept +certs\/node-n3.crt: it was not signed by the CA in this directory$/m);
     expect(out).toMatch(/^kept +certs\/node-n4.crt: its identity does not match its file name/m);
-    await expectRefusal('certs/node-n3.crt cannot be renewed: it was not signed by the CA', 'renew', 'n3');
-    await expectRefusal(
+    await expectRejection('certs/node-n3.crt cannot be renewed: it was not signed by the CA', 'renew', 'n3');
+    await expectRejection(
       'certs/user-ann.crt cannot be renewed: the certificate of kvorum://shop/user/ann is denied',
       'renew',
       'ann',
     );
     writeFileSync('certs/denied', keyFingerprintOf(certificateAt('certs/user-ann.crt').publicKey));
-    await expectRefusal('cannot be renewed: the key of kvorum://shop/user/ann is denied', 'renew', 'ann');
+    await expectRejection('cannot be renewed: the key of kvorum://shop/user/ann is denied', 'renew', 'ann');
   });
 
   test('through a request for the existing key if there is no CA key', async () => {
@@ -440,18 +450,18 @@ describe('certificates are renewed', () => {
 
   test('not by an expired CA, and with a warning if the CA expires first', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
-    const { words } = await cert('user', 'ann', '--folder', 'short');
-    expect(words).toMatch(/^warning: the CA expires first, .* rotate --folder short replaces it$/m);
+    const { words: message } = await cert('user', 'ann', '--folder', 'short');
+    expect(message).toMatch(/^warning: the CA expires first, .* rotate --folder short replaces it$/m);
     expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).words).toBe('');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
-    await expectRefusal(
+    await expectRejection(
       /the CA in short\/ca.crt has expired .* create a new one/,
       'renew',
       '--folder',
       'short',
     );
     writeFileSync('short/ca.key', readFileSync('certs/ca.key'));
-    await expectRefusal('short/ca.key does not match any CA in short/ca.crt', 'renew', '--folder', 'short');
+    await expectRejection('short/ca.key does not match any CA in short/ca.crt', 'renew', '--folder', 'short');
   });
 });
 
@@ -467,11 +477,11 @@ test('OpenSSL accepts old and new certificates during a CA rotation', async () =
 
 describe('cert show', () => {
   test('describes a file or a directory, as text or JSON', async () => {
-    await expectRefusal('cannot read certs: ENOENT', 'show');
+    await expectRejection('cannot read certs: ENOENT', 'show');
     await cert('init', 'shop');
     await cert('node', 'n1', '--days', '40');
-    const { out, words } = await cert('show');
-    expect(words).toBe('');
+    const { out, words: message } = await cert('show');
+    expect(message).toBe('');
     const fingerprint = fingerprintOf(certificateAt('certs/node-n1.crt'));
     expect(out).toMatch(/^certs\/ca\.crt\n  identity +O=kvorum shop, CN=authority\n/);
     expect(out).toMatch(new RegExp(`\n  SHA-256 +${fingerprint}\n  key SHA-256 +[0-9a-f]{64}\n`));
@@ -480,15 +490,15 @@ describe('cert show', () => {
     expect(out).toMatch(/\n  valid +\d{4}-\d\d-\d\d to \d{4}-\d\d-\d\d, 40 days left\n/);
     const reports = await certJson('show', 'certs');
     expect(reports).toMatchObject([{ file: 'certs/ca.crt' }, { file: 'certs/node-n1.crt', fingerprint }]);
-    await expectRefusal(
+    await expectRejection(
       'certs/node-n1.key is a key, and a certificate is needed',
       'show',
       'certs/node-n1.key',
     );
     mkdirSync('empty');
-    await expectRefusal('empty has no certificate', 'show', 'empty');
+    await expectRejection('empty has no certificate', 'show', 'empty');
     writeFileSync('large.crt', Buffer.alloc(1_048_577));
-    await expectRefusal('large.crt has 1048577 bytes', 'show', 'large.crt');
+    await expectRejection('large.crt has 1048577 bytes', 'show', 'large.crt');
   });
 
   test('distinguishes the old and new CA during a rotation, also for a running node', async () => {
@@ -524,8 +534,8 @@ describe('cert show', () => {
     await cert('init', 'shop', '--days', '45');
     await cert('node', 'n1', '--days', '40');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 11 * dayMs });
-    const { words } = await cert('show');
-    expect(words).toMatch(/^warning: certs\/node-n1\.crt expires on .{10}: kvorum cert renew renews it\n$/);
+    const { words: message } = await cert('show');
+    expect(message).toMatch(/^warning: certs\/node-n1\.crt expires on .{10}: kvorum cert renew renews it\n$/);
     vi.setSystemTime(Date.now() + 31 * dayMs);
     const { out, words: later } = await cert('show');
     expect(later).toMatch(/^warning: certs\/ca.crt expires on .{10}: kvorum cert rotate replaces it$/m);

@@ -9,23 +9,23 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
 import { UsageError } from '../../src/cli/terminal/exit-codes.js';
 import { connectionVariables, type ClientFlags } from '../../src/cli/terminal/options.js';
-import { authorityOf, issued } from '../certificates/helpers.js';
+import { caOf, issued } from '../certificates/helpers.js';
 
 const variables = ['ENDPOINTS', 'CA', 'CERT', 'CERT_KEY', 'CLUSTER_NAME'].map((name) => `KVORUM_${name}`);
-let folder: string;
+let directory: string;
 let file: string;
 const before = { ...process.env };
 
 beforeEach(() => {
   const home = mkdtempSync(join(tmpdir(), 'kvorum-clusters-'));
-  folder = join(home, 'kvorum');
-  file = join(folder, 'clusters.json');
-  mkdirSync(folder);
+  directory = join(home, 'kvorum');
+  file = join(directory, 'clusters.json');
+  mkdirSync(directory);
   for (const name of variables) delete process.env[name];
   process.env['XDG_CONFIG_HOME'] = home;
 });
 afterEach(() => {
-  rmSync(join(folder, '..'), { recursive: true });
+  rmSync(join(directory, '..'), { recursive: true });
   process.env = { ...before };
 });
 
@@ -51,7 +51,7 @@ const local = ['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403'];
 describe('a named cluster', () => {
   test("uses the file's settings, with paths relative to the file", async () => {
     save({ shop, other: 5 });
-    const found = { ...shop, ca: join(folder, 'shop/ca.crt'), key: join(folder, 'me.key') };
+    const found = { ...shop, ca: join(directory, 'shop/ca.crt'), key: join(directory, 'me.key') };
     expect(await flagsOf('--cluster-name', 'shop')).toEqual(found);
     process.env['KVORUM_CLUSTER_NAME'] = 'shop';
     expect(await flagsOf()).toEqual(found);
@@ -79,13 +79,13 @@ describe('a named cluster', () => {
   });
 
   test('must have the certificate of the user that the file names', async () => {
-    const { cert } = issued(authorityOf(), 'user/orders');
-    writeFileSync(join(folder, 'own.crt'), cert);
+    const { cert } = issued(caOf(), 'user/orders');
+    writeFileSync(join(directory, 'own.crt'), cert);
     save({ shop: { endpoints: ['a:1'], cert: 'own.crt', user: 'orders' } });
-    expect(await flagsOf('--cluster-name', 'shop')).toMatchObject({ cert: join(folder, 'own.crt') });
+    expect(await flagsOf('--cluster-name', 'shop')).toMatchObject({ cert: join(directory, 'own.crt') });
     save({ shop: { endpoints: ['a:1'], cert: 'own.crt', user: 'stock' } });
-    const words = /clusters.json: shop.user is stock, but .*own.crt identifies user orders$/;
-    await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(words);
+    const message = /clusters.json: shop.user is stock, but .*own.crt identifies user orders$/;
+    await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(message);
     expect(await flagsOf('--cluster-name', 'shop', '--cert', 'b')).toMatchObject({ cert: 'b' });
   });
 });
@@ -115,11 +115,11 @@ describe('an invalid clusters.json', () => {
       /: shop.cert cannot be read: ENOENT/,
       { shop: { ...shop, user: 'orders' } },
     ],
-  ])('is rejected: %s', async (_what, words, content) => {
+  ])('is rejected: %s', async (_what, message, content) => {
     save(content);
     const failed = flagsOf('--cluster-name', 'shop');
     await expect(failed).rejects.toThrow(UsageError);
-    await expect(failed).rejects.toThrow(words);
+    await expect(failed).rejects.toThrow(message);
     await expect(failed).rejects.not.toThrow(/MIGH/);
   });
 
@@ -153,7 +153,7 @@ test('a child command connects to the same cluster in the same way', async () =>
     KVORUM_ENDPOINTS: 'db1:7401,wss://db2:7401',
     KVORUM_CA: join(process.cwd(), 'ca.crt'),
     KVORUM_CERT: '/me.crt',
-    KVORUM_CERT_KEY: join(folder, 'me.key'),
+    KVORUM_CERT_KEY: join(directory, 'me.key'),
     KVORUM_CLUSTER_NAME: undefined,
   });
 });

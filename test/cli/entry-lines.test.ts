@@ -3,7 +3,7 @@
 import { PassThrough } from 'node:stream';
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LineFault, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
+import { LineError, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
 import { importEntries } from '../../src/cli/backups/import.js';
 import { linesOf } from '../../src/cli/backups/text-lines.js';
 import { jsonOf } from '../../src/cli/terminal/escapes.js';
@@ -49,15 +49,15 @@ test.each([
   ['{"key":"a","valueBase64":"M?"}', 26, 'is not valid base64'],
   ['{"key":"a","value":"1","modRevision":0}', 38, 'at least 1'],
   [`{"key":"${'k'.repeat(4_097)}","value":"1"}`, 8, 'its limit is 4096'],
-])('%s', (line, column, words) => {
+])('%s', (line, column, message) => {
   let fault: unknown;
   try {
     parseEntryLine(line);
   } catch (error) {
     fault = error;
   }
-  expect(fault).toBeInstanceOf(LineFault);
-  expect(fault).toMatchObject({ column, message: expect.stringContaining(words) as string });
+  expect(fault).toBeInstanceOf(LineError);
+  expect(fault).toMatchObject({ column, message: expect.stringContaining(message) as string });
 });
 
 test('lines do not depend on chunk boundaries, and invalid UTF-8 is reported', async () => {
@@ -84,7 +84,7 @@ test('an oversized value is reported with its position, whatever its size', asyn
   };
   // The longest valid line.
   await read(1_048_576, '\0');
-  await expect(read(7_300_000)).rejects.toThrow(LineFault);
+  await expect(read(7_300_000)).rejects.toThrow(LineError);
   await expect(read(9_000_000)).rejects.toThrow('file, line 1: the line is longer than');
 });
 

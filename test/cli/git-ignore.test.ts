@@ -5,11 +5,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { initAuthority } from '../../src/cli/certificates/authority.js';
-import { makeCertificates } from '../../src/cli/certificates/making.js';
+import { initCa } from '../../src/cli/certificates/ca.js';
+import { issueCertificates } from '../../src/cli/certificates/issue.js';
 
-const git = (cwd: string, ...words: string[]): string =>
-  execFileSync('git', words, { cwd, stdio: 'pipe' }).toString();
+const git = (cwd: string, ...message: string[]): string =>
+  execFileSync('git', message, { cwd, stdio: 'pipe' }).toString();
 const untrackedIn = (project: string): string[] =>
   git(project, 'ls-files', '--others', '--exclude-per-directory=.gitignore').trim().split('\n');
 
@@ -23,16 +23,16 @@ function makeProject(): string {
 
 test('a new directory is ignored as a whole, also where only a request is made', () => {
   const project = makeProject();
-  initAuthority(join(project, 'certs'), 'shop', 1, Date.now());
+  initCa(join(project, 'certs'), 'shop', 1, Date.now());
   const cluster = { path: 'cluster.json', name: 'shop', hosts: new Map<string, string>() };
   const wanted = { kind: 'user', names: ['orders'], hosts: [], cluster, days: 1 } as const;
-  makeCertificates(join(project, 'far'), wanted, Date.now());
+  issueCertificates(join(project, 'far'), wanted, Date.now());
   expect(untrackedIn(project)).toEqual(['app.js']);
 });
 
 test('in a directory with other files only keys are ignored', () => {
   const project = makeProject();
-  initAuthority(project, 'shop', 1, Date.now());
+  initCa(project, 'shop', 1, Date.now());
   expect(untrackedIn(project)).toEqual(['.gitignore', 'app.js', 'ca.crt']);
 });
 
@@ -41,7 +41,7 @@ test('an existing .gitignore is kept, with a warning', () => {
   writeFileSync(join(project, '.gitignore'), 'dist\n');
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
-  initAuthority(project, 'shop', 1, Date.now());
+  initCa(project, 'shop', 1, Date.now());
   expect(readFileSync(join(project, '.gitignore'), 'utf8')).toBe('dist\n');
   expect(String(write.mock.calls)).toMatch('may let Git add keys or data: add *.key');
 });

@@ -11,7 +11,7 @@ import { takeOver } from '../../src/cli/mirror/take-over.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { torment } from '../sim/torment.js';
+import { injectFaults } from '../sim/random-faults.js';
 
 /** Seeds for the fault tests. `KVORUM_SEEDS` can increase the number. */
 const seeds = Math.max(6, Number(process.env['KVORUM_SEEDS'] ?? 0));
@@ -296,7 +296,7 @@ test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     let isOver = false;
     const changing = changeAtRandom(pair, random(0), () => isOver);
     const mirroring = mirrorAtRandom(pair, random(1), () => isOver);
-    await Promise.all([from, to].map((c, i) => torment(c, random(2 + i), c.now + 8_000)));
+    await Promise.all([from, to].map((c, i) => injectFaults(c, random(2 + i), c.now + 8_000)));
     isOver = true;
     await changing;
     expect(await mirroring).toEqual([]);

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { choosePorts } from '../../src/cli/commands/dev.js';
 import { parseAddresses, parseEndpoints } from '../../src/cli/terminal/endpoints.js';
 import { exitCodeOf, UsageError } from '../../src/cli/terminal/exit-codes.js';
-import { errorOf } from '../../src/client/engine/verdict.js';
+import { errorOf } from '../../src/client/engine/retry-policy.js';
 import {
   integerListParser,
   integerParser,
@@ -15,7 +15,7 @@ import {
   parseDuration,
 } from '../../src/cli/terminal/options.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
-import { findingOf, judge, statusLines } from '../../src/cli/commands/status.js';
+import { findingOf, assessHealth, statusLines } from '../../src/cli/commands/status.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 import { errorCodes, KvorumError, type ErrorCode } from '../../src/base/errors.js';
 
@@ -183,12 +183,16 @@ describe('cluster health', () => {
   const status = (...nodes: NodeReport[]): ClusterStatus => ({ nodes, term: 1 }) as unknown as ClusterStatus;
 
   test('serving needs a majority and a leader', () => {
-    expect(judge(status(node(true, 'leader'), node(true, 'follower'), node(false))).serving).toBe(true);
-    expect(judge(status(node(true, 'leader'), node(false), node(false)))).toMatchObject({ serving: false });
-    expect(judge(status(node(true, 'follower'), node(true, 'follower'), node(false))).words).toContain(
+    expect(assessHealth(status(node(true, 'leader'), node(true, 'follower'), node(false))).serving).toBe(
+      true,
+    );
+    expect(assessHealth(status(node(true, 'leader'), node(false), node(false)))).toMatchObject({
+      serving: false,
+    });
+    expect(assessHealth(status(node(true, 'follower'), node(true, 'follower'), node(false))).words).toContain(
       'no leader',
     );
-    expect(judge(status(node(true, 'leader'))).serving).toBe(true);
+    expect(assessHealth(status(node(true, 'leader'))).serving).toBe(true);
   });
 });
 
@@ -253,7 +257,7 @@ describe('the lines of a status', () => {
 
 describe('the ports of dev', () => {
   const folders: string[] = [];
-  const folder = (): string => {
+  const directory = (): string => {
     const path = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
     folders.push(path);
     return path;
@@ -267,28 +271,28 @@ describe('the ports of dev', () => {
   };
 
   test('come from the default, the flags or the data directory', () => {
-    expect(choosePorts({ dataDir: folder() })).toEqual([7401, 7402, 7403]);
-    expect(choosePorts({ dataDir: folder(), nodes: 1, port: 9000 })).toEqual([9000]);
-    const used = folder();
+    expect(choosePorts({ dataDir: directory() })).toEqual([7401, 7402, 7403]);
+    expect(choosePorts({ dataDir: directory(), nodes: 1, port: 9000 })).toEqual([9000]);
+    const used = directory();
     save(used, [8001, 8002, 8003, 8004, 8005], true);
     expect(choosePorts({ dataDir: used })).toEqual([8001, 8002, 8003, 8004, 8005]);
     expect(choosePorts({ dataDir: used, nodes: 5, port: 8001 })).toHaveLength(5);
     expect(() => choosePorts({ dataDir: used, nodes: 3 })).toThrow(UsageError);
     expect(() => choosePorts({ dataDir: used, port: 7401 })).toThrow(UsageError);
-    const unused = folder();
+    const unused = directory();
     save(unused, [8001], false);
     expect(choosePorts({ dataDir: unused, nodes: 3 })).toEqual([7401, 7402, 7403]);
   });
 
   test('a file that dev did not write is left alone', () => {
     for (const content of ['', 'null', '{}', '{"members":[]}', '{"members":[{"id":"a","address":"x:1"}]}']) {
-      const path = folder();
+      const path = directory();
       writeFileSync(join(path, 'cluster.json'), content);
       expect(() => choosePorts({ dataDir: path }), content).toThrow('another --data-dir');
     }
   });
 
   test('must all be below 65536', () => {
-    expect(() => choosePorts({ dataDir: folder(), port: 65_534 })).toThrow(UsageError);
+    expect(() => choosePorts({ dataDir: directory(), port: 65_534 })).toThrow(UsageError);
   });
 });

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { loadCommandName } from '../../src/cli/chaos/processes.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
-import { exitCodes, exitCodeWords, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
+import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
 
 const path = new URL('../../docs/command-line.md', import.meta.url).pathname;
 const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== loadCommandName);
@@ -20,7 +20,7 @@ const table = (head: readonly string[], rows: readonly (readonly string[])[]): s
   [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 
 /** Escapes text for Markdown. */
-const words = (text: string): string => text.replace(/[\\|<>*_]/g, '\\$&');
+const message = (text: string): string => text.replace(/[\\|<>*_]/g, '\\$&');
 
 function optionRow({
   flags,
@@ -32,12 +32,12 @@ function optionRow({
   const choices = argChoices === undefined ? '' : `: ${argChoices.join(', ')}`;
   const preset: unknown = defaultValueDescription ?? defaultValue;
   const shown = preset === undefined || typeof preset === 'boolean' ? '' : `\`${String(preset)}\``;
-  return [`\`${flags}\``, words(description + choices), shown];
+  return [`\`${flags}\``, message(description + choices), shown];
 }
 
 function argumentRow(argument: Argument): string[] {
   const name = argument.required ? `<${argument.name()}>` : `[${argument.name()}]`;
-  return [`\`${name}\``, words(argument.description), ''];
+  return [`\`${name}\``, message(argument.description), ''];
 }
 
 const optionHead = ['option', 'description', 'default'];
@@ -49,7 +49,7 @@ function commandLines(command: Command): string {
   const rows = [...command.registeredArguments.map(argumentRow), ...own.map(optionRow)];
   const talks = own.length < options.length ? ' Also takes the shared options.' : '';
   const head = `### \`kvorum ${[nameOf(command), ...names].join(' ')}\``;
-  const [first = '', ...rest] = words(command.description());
+  const [first = '', ...rest] = message(command.description());
   const aliases = command
     .aliases()
     .map((alias) => ` Alias: \`${alias}\`.`)
@@ -75,7 +75,10 @@ const sections: Readonly<Record<string, string>> = {
   Commands: commands.map(commandLines).join('\n\n'),
   'Exit codes': table(
     ['code', 'meaning'],
-    (Object.keys(exitCodes) as ExitKind[]).map((kind) => [String(exitCodes[kind]), exitCodeWords[kind]]),
+    (Object.keys(exitCodes) as ExitKind[]).map((kind) => [
+      String(exitCodes[kind]),
+      exitCodeDescriptions[kind],
+    ]),
   ),
   'Environment variables': table(['variable', 'instead of'], variableRows()),
 };

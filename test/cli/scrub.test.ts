@@ -17,9 +17,9 @@ const node = (id: string, more: Partial<NodeReport> = {}): NodeReport => ({
 test.each([
   ['unreachable', { reachable: false }],
   ['catching up', { state: 'catchingUp' }],
-] as const)('while a member is %s only a named node is scrubbed', (words, more) => {
+] as const)('while a member is %s only a named node is scrubbed', (message, more) => {
   const nodes = [node('n1'), node('n2', more), node('n3')];
-  expect(() => nodesToScrub(nodes, undefined)).toThrow(`node n2 is ${words}: a corrupt node stops`);
+  expect(() => nodesToScrub(nodes, undefined)).toThrow(`node n2 is ${message}: a corrupt node stops`);
   expect(nodesToScrub(nodes, 'n3')).toEqual([node('n3')]);
 });
 

@@ -7,8 +7,8 @@ import { parseSeed } from '../../src/cli/sim/sim.js';
 import { failureKindOf, type RunReport } from '../../src/cli/sim/jobs.js';
 import { failuresKept, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';
-import { planOf } from '../../src/sim/plan/draw.js';
-import { coverageMarks, groupCounts, manySeeds } from '../../src/sim/run/marks.js';
+import { planOf } from '../../src/sim/plan/generate.js';
+import { coveragePoints, groupCounts, manySeeds } from '../../src/sim/run/coverage.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import type { InvariantId, Violation } from '../../src/sim/checkers/violations.js';
 
@@ -58,7 +58,7 @@ describe('the report', () => {
   test('fails on insufficient coverage over many seeds, if enabled', () => {
     const report = new SimReport(1);
     report.hasFloors = true;
-    const coverage = Object.fromEntries(coverageMarks.map(({ name }) => [name, 1]));
+    const coverage = Object.fromEntries(coveragePoints.map(({ name }) => [name, 1]));
     for (let seed = 1; seed < manySeeds; seed++) report.add({ ...run(seed), coverage }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
     report.add({ ...run(manySeeds), coverage: {} }, false);
@@ -68,7 +68,7 @@ describe('the report', () => {
     expect(poor.exitCode).toBe(exitCodes.ok);
     poor.hasFloors = true;
     expect(poor.exitCode).toBe(exitCodes.failure);
-    expect(poor.lines().filter((line) => line.includes('too rare'))).toHaveLength(coverageMarks.length);
+    expect(poor.lines().filter((line) => line.includes('too rare'))).toHaveLength(coveragePoints.length);
   });
 
   test('counts, adds up and gives the exit code of the worst failure', () => {
@@ -176,7 +176,7 @@ describe('the help', () => {
     const sim = (await createProgram(['sim'])).commands.find((command) => command.name() === 'sim');
     let text = '';
     sim?.configureOutput({ writeOut: (part) => (text += part) }).outputHelp();
-    for (const words of [
+    for (const message of [
       '--seeds',
       '--replay',
       '--no-shrink',
@@ -184,7 +184,7 @@ describe('the help', () => {
       'clientPause',
       '10 a safety invariant',
     ]) {
-      expect(text).toContain(words);
+      expect(text).toContain(message);
     }
     for (const line of text.split('\n')) expect(line).not.toMatch(/undefined/);
   });

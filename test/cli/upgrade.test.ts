@@ -27,8 +27,8 @@ describe('the upgrade plan', () => {
 
   test('fails while a node is unreachable or there is no leader', () => {
     const silent = { id: 'n2', address: 'n2:1', reachable: false };
-    const words = /no response from n2: .*; start it$/;
-    expect(() => planOf(statusOf([node('n1'), silent]))).toThrow(words);
+    const message = /no response from n2: .*; start it$/;
+    expect(() => planOf(statusOf([node('n1'), silent]))).toThrow(message);
     expect(() => planOf({ ...statusOf([node('n1')]), leader: undefined })).toThrow(/no leader now/);
   });
 });

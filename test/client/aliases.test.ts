@@ -1,7 +1,7 @@
 // The standard names `permits`, `keepAlive` and `keepLeaseAlive` behave like `places`, `keep` and `keepLease`.
 
 import { expect, test } from 'vitest';
-import { errorOf, withCluster } from '../sim/test-cluster-bench.js';
+import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
 
 test('permits and places share one semaphore', () =>
   withCluster(async (kv) => {

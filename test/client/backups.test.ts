@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
 import type { Backup, BackupOptions, Kvorum } from '../../src/client/index.js';
 import { KvorumError } from '../../src/client/index.js';
-import type { SavedVersion } from '../../src/kv/saved/types.js';
+import type { SavedVersion } from '../../src/kv/backup/types.js';
 import { openBackup } from '../../src/client/backups/backup.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { backupOf, header } from '../backup/samples.js';

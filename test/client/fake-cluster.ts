@@ -9,16 +9,16 @@ import {
   isBySlot,
   kvLimits,
   type ClientCommand,
-  type IdStamp,
+  type IdSessionHeader,
   type KeyRecord,
   type SessionSlot,
-  type SessionStamp,
+  type SessionHeader,
 } from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import type { ClientFrame, WriteRequest } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
-import type { ServerFrame } from '../../src/wire/clients/answers.js';
+import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import { ownVersions, type Versions } from '../../src/wire/versions.js';
 import type { FakeLink } from './fake-world.js';
 import { type FakeNode, type FakeWorld } from './fake-world.js';
@@ -61,7 +61,7 @@ export class FakeCluster {
   /** Asked before a request is served. */
   refuse: (node: ClusterNode, frame: ClientFrame) => Refusal | undefined = () => undefined;
   /** The stamps of the commands that opened sessions, indexed by epoch. */
-  private readonly openings: IdStamp[] = [];
+  private readonly openings: IdSessionHeader[] = [];
   private timeMs = 0;
   private timeAtMs: number;
   private log: Proposal[] = [];
@@ -129,7 +129,7 @@ export class FakeCluster {
   }
 
   /** Converts a stamp to its id form. Throws for a slot that was never reported to a client. */
-  byId(stamp: SessionStamp): IdStamp {
+  byId(stamp: SessionHeader): IdSessionHeader {
     if (!isBySlot(stamp)) return stamp;
     const { sequence, acknowledgedThrough, firstIdWord, secondIdWord, ...slot } = stamp;
     const opening = this.openings[slot.epochIndex];
@@ -141,7 +141,7 @@ export class FakeCluster {
     return { ...opening, sequence, acknowledgedThrough };
   }
 
-  private slotOf({ sessionId }: IdStamp): SessionSlot {
+  private slotOf({ sessionId }: IdSessionHeader): SessionSlot {
     const epochIndex = this.openings.findLastIndex((opening) => opening.sessionId === sessionId);
     return { slot: 7, epochIndex, epochPosition: 3 };
   }
@@ -259,7 +259,7 @@ export class ClusterNode implements FakeNode {
   }
 
   /** The same with the id of their session, however they named it. */
-  get writesById(): (Omit<ClientCommand, 'session'> & { readonly session: IdStamp })[] {
+  get writesById(): (Omit<ClientCommand, 'session'> & { readonly session: IdSessionHeader })[] {
     return this.writes.map((command) => ({ ...command, session: this.cluster.byId(command.session) }));
   }
 

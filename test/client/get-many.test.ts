@@ -1,7 +1,7 @@
 // `getMany`: several keys at one revision, in one request.
 
 import { expect, test } from 'vitest';
-import { errorOf, withCluster } from '../sim/test-cluster-bench.js';
+import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
 
 test('returns the entries in the order of the keys, with one request', () =>
   withCluster(async (kv, cluster) => {

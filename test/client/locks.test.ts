@@ -3,12 +3,12 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
-import { Line } from '../../src/client/recipes/line.js';
-import { Patience } from '../../src/client/patience.js';
-import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
+import { WaitQueue } from '../../src/client/recipes/wait-queue.js';
+import { WaitScope } from '../../src/client/wait-scope.js';
+import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 /** Enters the wait queue and takes the lock without waiting. */
-const atOnce = { value: '', sampleSize: 4, awaitTurn: () => Promise.resolve() };
+const atOnce = { value: '', sampleSize: 4, awaitLock: () => Promise.resolve() };
 
 describe('a lock', () => {
   test('has one holder at a time, in arrival order', () =>
@@ -111,11 +111,11 @@ describe('a lock', () => {
       const { id, ttlMs } = lease;
       const drawn = { id, ttlMs, signal: controller.signal, isAlive: true, remainingMs: ttlMs };
       const refusal = new KvorumError('CONFLICT', 'the id is taken');
-      const patience = new Patience();
+      const patience = new WaitScope();
       patience.endWith(drawn.signal, () => refusal);
       let refuse = (): void => undefined;
       const answered = new Promise<void>((resolve) => (refuse = resolve));
-      const waiting = errorOf(new Line(kv, 'jobs', drawn, answered).wait(atOnce, patience));
+      const waiting = errorOf(new WaitQueue(kv, 'jobs', drawn, answered).wait(atOnce, patience));
       while ((await kv.count({ prefix: 'jobs/' })) === 0);
       controller.abort();
       refuse();
@@ -126,8 +126,8 @@ describe('a lock', () => {
   test('survives the late release of an earlier attempt with the same lease', () =>
     withCluster(async (kv) => {
       await using lease = await kv.lease({ ttlMs: 10_000 });
-      const line = new Line(kv, 'jobs', lease);
-      const enter = (): Promise<number> => line.wait(atOnce, new Patience());
+      const line = new WaitQueue(kv, 'jobs', lease);
+      const enter = (): Promise<number> => line.wait(atOnce, new WaitScope());
       const first = await enter();
       await line.leave(first);
       const second = await enter();

@@ -1,14 +1,14 @@
 // The client resolves a member's name to the id of its current instance before it asks for a change.
 
 import { expect, test } from 'vitest';
-import { MembersOfCluster } from '../../src/client/members/members.js';
+import { MembersClient } from '../../src/client/members/members.js';
 
 /** Listing takes 300 ms of the call's time. */
-function clusterOf(...ids: readonly string[]): { members: MembersOfCluster; sent: unknown[] } {
+function clusterOf(...ids: readonly string[]): { members: MembersClient; sent: unknown[] } {
   const sent: unknown[] = [];
   let nowMs = 0;
   const facts = { address: 'a:1', role: 'voter', isLeader: false, entriesBehind: 0, trouble: '' } as const;
-  const members = new MembersOfCluster({
+  const members = new MembersClient({
     list: async () => {
       nowMs += 300;
       return { kind: 'members', requestId: 1, members: ids.map((nodeId) => ({ nodeId, ...facts })) };

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import type { Outcome } from '../../src/base/errors.js';
-import { givenUp, timedOut } from '../../src/client/engine/failures.js';
+import { abandonedError, deadlineError } from '../../src/client/engine/failures.js';
 import {
   createRequest,
   type PendingRequest,
@@ -15,14 +15,14 @@ import {
 import type { EngineRequest } from '../../src/client/engine/requests.js';
 import { Session } from '../../src/client/engine/session.js';
 import { TimerQueue } from '../../src/client/engine/timer-queue.js';
-import type { ErrorAnswer } from '../../src/wire/clients/answers.js';
+import type { ErrorResponse } from '../../src/wire/clients/responses.js';
 import { FakeWorld } from './fake-world.js';
 import { getRequest, putRequest } from './harness.js';
 
 const carrier: RequestCarrier = { address: 'a:1', forget: () => undefined };
 const lostCause = { code: 'UNAVAILABLE', message: 'a:1: connection reset' };
 
-function answer(code: string, outcome: Outcome): ErrorAnswer {
+function answer(code: string, outcome: Outcome): ErrorResponse {
   return { kind: 'error', requestId: 1, code, message: 'scripted', outcome };
 }
 
@@ -67,10 +67,10 @@ const actions = {
   unsent: ({ request }) => request.unsent(),
   lost: ({ request }) => request.lost(lostCause),
   takenBack: ({ request }) => request.takenBack(),
-  'refused, none': ({ request }) => request.refused(carrier, answer('NOT_LEADER', 'none')),
-  'refused, unknown': ({ request }) => request.refused(carrier, answer('UNAVAILABLE', 'unknown')),
-  'refused, expired': ({ request }) => request.refused(carrier, answer('SESSION_EXPIRED', 'unknown')),
-  'refused, stale': ({ request }) => request.refused(carrier, answer('STALE', 'unknown')),
+  'refused, none': ({ request }) => request.rejected(carrier, answer('NOT_LEADER', 'none')),
+  'refused, unknown': ({ request }) => request.rejected(carrier, answer('UNAVAILABLE', 'unknown')),
+  'refused, expired': ({ request }) => request.rejected(carrier, answer('SESSION_EXPIRED', 'unknown')),
+  'refused, stale': ({ request }) => request.rejected(carrier, answer('STALE', 'unknown')),
   retry: ({ request }) => request.retry(),
   delay: ({ request, alarms }) => request.delay(alarms, 1_100),
   wake: ({ request }) => request.wake(),
@@ -226,9 +226,9 @@ describe.each(Object.entries(table))('a write that is %s', (_name, row) => {
 
   test('reports the right error when cancelled or timed out', () => {
     const { request } = prepared(row);
-    const cancelled = givenUp(request, 'ABORTED', 'the call was aborted', undefined);
+    const cancelled = abandonedError(request, 'ABORTED', 'the call was aborted', undefined);
     expect(`${cancelled.code} ${cancelled.outcome}`).toBe(row.cancelled);
-    const late = timedOut(request, true, { describe: () => '', reasons: () => ({}) });
+    const late = deadlineError(request, true, { describe: () => '', reasons: () => ({}) });
     expect(`${late.code} ${late.outcome}`).toBe(row.timeout);
   });
 

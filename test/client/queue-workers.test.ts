@@ -3,7 +3,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Kvorum, KvorumError } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
+import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
 import { RequestCounts } from './request-counts.js';
 
 const times = <T>(length: number, make: (at: number) => T): T[] =>

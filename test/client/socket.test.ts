@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { TinyServer } from './tiny-server.js';
-import { patienceMs, until } from '../waiting.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 
 const closing: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -20,7 +20,7 @@ async function startServer(port?: number): Promise<TinyServer> {
 }
 
 async function startClient(server: TinyServer): Promise<KvorumClient> {
-  const client = await connect({ endpoints: [`ws://${server.endpoint}`], timeoutMs: patienceMs });
+  const client = await connect({ endpoints: [`ws://${server.endpoint}`], timeoutMs: waitTimeoutMs });
   closing.unshift(() => client.close());
   return client;
 }
@@ -87,7 +87,7 @@ test('after close nothing of the client is left running', async () => {
       .length;
   const before = count();
   {
-    await using client = await connect({ endpoints: [server.endpoint], timeoutMs: patienceMs });
+    await using client = await connect({ endpoints: [server.endpoint], timeoutMs: waitTimeoutMs });
     await client.put('a', '1');
     expect(count()).toBeGreaterThan(before);
   }

@@ -12,7 +12,7 @@ import type { ReadFrom } from '../../src/client/engine/requests.js';
 import type { StreamHandle, StreamReader } from '../../src/client/engine/streams.js';
 import { decodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
-import type { ServerFrame } from '../../src/wire/clients/answers.js';
+import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import type { ClusterNode, StreamRequestFrame } from './fake-cluster.js';
 import type { FakeLink } from './fake-world.js';
 import { Harness } from './harness.js';

@@ -3,7 +3,7 @@
 
 import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { patienceMs } from '../waiting.js';
+import { waitTimeoutMs } from '../waiting.js';
 import { TinyServer } from './tiny-server.js';
 
 const closing: (() => Promise<unknown>)[] = [];
@@ -26,7 +26,7 @@ function standStill(durationMs: number): void {
 
 test('a response that has arrived is read before a delayed deadline fires', async () => {
   const server = await startServer();
-  const kv = await connect({ endpoints: [server.endpoint], timeoutMs: patienceMs });
+  const kv = await connect({ endpoints: [server.endpoint], timeoutMs: waitTimeoutMs });
   closing.unshift(() => kv.close());
   await kv.put('warm', 'up');
   const timeoutMs = 400;
@@ -43,7 +43,7 @@ test('after a suspend, what was never sent goes over a new connection, in a new 
   vi.resetModules();
   const fresh = await import('../../src/client/index.js');
   const server = await startServer();
-  const kv = await fresh.connect({ endpoints: [server.endpoint], timeoutMs: patienceMs });
+  const kv = await fresh.connect({ endpoints: [server.endpoint], timeoutMs: waitTimeoutMs });
   closing.unshift(() => kv.close());
   await kv.put('a', '1');
   await kv.put('b', '2');
@@ -63,7 +63,7 @@ test('after a suspend, what was never sent goes over a new connection, in a new 
 
 test('fake timers that are installed later do not stop a client', async () => {
   const server = await startServer();
-  const kv = await connect({ endpoints: [server.endpoint], timeoutMs: patienceMs });
+  const kv = await connect({ endpoints: [server.endpoint], timeoutMs: waitTimeoutMs });
   vi.useFakeTimers();
   await kv.put('k', 'v');
   expect((await kv.get('k'))?.text()).toBe('v');

@@ -11,15 +11,8 @@ import { inspect } from 'node:util';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { connect, KvorumError, type ConnectOptions, type TlsOptions } from '../../src/client/index.js';
 import { CredentialSource, type TlsCredentials } from '../../src/client/links/tls-credentials.js';
-import {
-  authorityOf,
-  early,
-  expired,
-  foreignLeaf,
-  issued,
-  type TestAuthority,
-} from '../certificates/helpers.js';
-import { patienceMs, until } from '../waiting.js';
+import { caOf, early, expired, foreignLeaf, issued, type TestCa } from '../certificates/helpers.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import { TinyServer } from './tiny-server.js';
 
 const closing: (() => unknown)[] = [];
@@ -27,8 +20,8 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
 
-const shop = authorityOf();
-const stranger = authorityOf();
+const shop = caOf();
+const stranger = caOf();
 const node = issued(shop, 'node/n1', { hosts: ['db1.shop'] });
 const local = issued(shop, 'node/n1', { hosts: ['127.0.0.1'] });
 const user: TlsOptions = issued(shop, 'user/orders');
@@ -75,7 +68,7 @@ describe('a client with a certificate of the cluster', () => {
     const server = await startServer({ ...node, requestCert: true });
     other.nodeId = 'n2';
     server.otherMembers = [{ nodeId: 'n2', address: other.endpoint }];
-    await using kv = await connect({ endpoints: [server.endpoint], tls: user, timeoutMs: patienceMs });
+    await using kv = await connect({ endpoints: [server.endpoint], tls: user, timeoutMs: waitTimeoutMs });
     await kv.put('k', 'v');
     const [socket] = server.secured;
     expect(socket?.authorized).toBe(true);
@@ -131,7 +124,7 @@ describe('a client with a certificate of the cluster', () => {
     }
     const good = await startServer(node);
     const options = { endpoints: [endpoint, good.endpoint], tls: user };
-    await using kv = await connect({ ...options, timeoutMs: patienceMs });
+    await using kv = await connect({ ...options, timeoutMs: waitTimeoutMs });
     await kv.put('k', 'v');
     await good.stop();
     await expect(connect({ ...options, timeoutMs: 200 })).rejects.toThrow('no leader answered within');
@@ -150,12 +143,16 @@ describe('a client without a certificate', () => {
 
   test('verifies the dialed host name, or the configured server name', async () => {
     const server = await startServer(local);
-    await using kv = await connect({ endpoints: [`wss://${server.endpoint}`], tls, timeoutMs: patienceMs });
+    await using kv = await connect({
+      endpoints: [`wss://${server.endpoint}`],
+      tls,
+      timeoutMs: waitTimeoutMs,
+    });
     await kv.put('k', 'v');
     expect((await kv.status({ timeoutMs: 1 })).principal).toBe('anonymous');
     const named = await startServer(node);
     const servername = 'db1.shop';
-    const options = { endpoints: [named.endpoint], timeoutMs: patienceMs };
+    const options = { endpoints: [named.endpoint], timeoutMs: waitTimeoutMs };
     await using other = await connect({ ...options, tls: { ...tls, servername } });
     await other.put('k', 'v');
     expect(named.secured[0]).toMatchObject({ servername });
@@ -234,7 +231,7 @@ describe('a session', () => {
   test('is never resumed, whatever the node offers', async () => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const server = await startServer({ ...node, maxVersion });
-      await using kv = await connect({ endpoints: [server.endpoint], tls: user, timeoutMs: patienceMs });
+      await using kv = await connect({ endpoints: [server.endpoint], tls: user, timeoutMs: waitTimeoutMs });
       for (let i = 0; i < 3; i++) {
         await kv.put('k', `${i}`);
         server.disconnect();
@@ -274,7 +271,7 @@ describe('certificates and keys', () => {
       { ca: Buffer.from(shop.pem), cert: new Uint8Array(Buffer.from(cert)), key: Buffer.from(key) },
       { ...files, key: encrypted, passphrase: 'open' },
     ]) {
-      await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: patienceMs });
+      await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: waitTimeoutMs });
       await kv.put('k', 'v');
     }
     expect(server.secured.map((socket) => socket.authorized)).toEqual([true, true, true]);
@@ -336,13 +333,13 @@ describe('certificates and keys', () => {
 describe('a function that gives credentials', () => {
   test('is called again when the current credentials are no longer valid', async () => {
     const server = await startServer(node);
-    let authority: TestAuthority = shop;
+    let authority: TestCa = shop;
     let asked = 0;
     const tls = (): TlsOptions => {
       asked++;
       return issued(authority, 'user/orders');
     };
-    await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: patienceMs });
+    await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: waitTimeoutMs });
     await kv.put('k', '1');
     expect(asked).toBe(1);
     await server.stop();

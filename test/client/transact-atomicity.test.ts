@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../src/client/index.js';
 import { transact } from '../../src/client/transactions/transact.js';
-import { errorOf, nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-bench.js';
+import { errorOf, nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();

@@ -3,8 +3,8 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { SharedLeases } from '../../src/client/leases/shared-leases.js';
-import { TimedKeys } from '../../src/client/leases/timed-keys.js';
-import { errorOf, nodes, watchUnhandled, withCluster } from '../sim/test-cluster-bench.js';
+import { TtlKeys } from '../../src/client/leases/ttl-keys.js';
+import { errorOf, nodes, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();
@@ -116,7 +116,7 @@ describe('shared leases', () => {
 
   test('a lease is replaced whatever the message of the refusal', async () => {
     let granted = 0;
-    const timedKeys = new TimedKeys(new Harness().engine, {
+    const timedKeys = new TtlKeys(new Harness().engine, {
       grant: () => Promise.resolve(++granted),
       renew: () => Promise.resolve(),
       countKeys: () => Promise.resolve(undefined),

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
-import { errorOf, withCluster } from '../sim/test-cluster-bench.js';
+import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
 import { survivorsOf } from '../survivors.js';
 
 /** Takes batches until one has everything through the revision. */

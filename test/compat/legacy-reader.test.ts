@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { pack } from 'msgpackr';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { SavedVersion } from '../../src/kv/saved/types.js';
+import type { SavedVersion } from '../../src/kv/backup/types.js';
 import { LegacyState } from '../../src/legacy/state.js';
 import type { LogEntry } from '../../src/raft/types.js';
-import { openFolderBackup } from '../../src/server/backup/folder.js';
+import { openOfflineBackup } from '../../src/server/backup/offline.js';
 import { fingerprint, unpackFixture } from './fixtures.js';
 
 let directory: string;
@@ -123,7 +123,7 @@ test.each([
   const before = fingerprint(directory).slice(1);
   const dataDirectory = join(directory, file.slice(0, 2));
   const options = { dataDirectory, scratchDirectory: join(directory, 'scratch'), currentOnly: false };
-  await expect(openFolderBackup(options)).rejects.toMatchObject({
+  await expect(openOfflineBackup(options)).rejects.toMatchObject({
     code: 'CORRUPT',
     message: expect.stringContaining(named) as string,
   });

@@ -5,13 +5,13 @@ import type { AddressInfo } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { connect } from '../../src/client/index.js';
-import { isProtocol2Hello, refuseProtocol2 } from '../../src/wire/clients/protocol-2.js';
+import { isProtocol2Hello, rejectProtocol2 } from '../../src/wire/clients/protocol-2.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { packMessage, unpackArray } from '../../src/wire/codec.js';
 import type { WireFrame } from '../../src/wire/values.js';
 import { mismatchInCloseReason } from '../../src/wire/versions.js';
-import { clientHello, ClientsWorld } from '../server/clients-world.js';
-import { patienceMs } from '../waiting.js';
+import { clientHello, ClientsWorld } from '../server/websocket-world.js';
+import { waitTimeoutMs } from '../waiting.js';
 
 describe('this client', () => {
   test.each([
@@ -30,7 +30,7 @@ describe('this client', () => {
     onTestFinished(() => server.close());
     const options = {
       endpoints: [`127.0.0.1:${(server.address() as AddressInfo).port}`],
-      timeoutMs: patienceMs,
+      timeoutMs: waitTimeoutMs,
     };
     const expected = {
       code: 'PROTOCOL',
@@ -59,7 +59,7 @@ describe('this client', () => {
 describe('a client of protocol 2', () => {
   const refusal = expect.stringMatching(/upgrade the client$/) as unknown;
   const responsesTo = (...frames: WireFrame[]): unknown[] =>
-    refuseProtocol2(packMessage(frames)).flatMap(unpackArray);
+    rejectProtocol2(packMessage(frames)).flatMap(unpackArray);
 
   test('is recognized by its handshake', () => {
     expect(isProtocol2Hello(packMessage([[1, 2, undefined]]))).toBe(true);

@@ -7,8 +7,8 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as client from '../../src/client/index.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import * as server from '../../src/server/index.js';
-import { nodeEventKinds } from '../../src/server/operate/event-lines.js';
-import { metrics } from '../../src/server/operate/metrics.js';
+import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
+import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';
 
 const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing };

@@ -9,18 +9,18 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { until } from '../waiting.js';
 import {
   connectTo,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type RunningCommand,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
-interface Seat {
+interface RunningNode {
   readonly id: string;
   address: string;
   listen?: string;
@@ -30,13 +30,13 @@ interface Seat {
 const local = (port: number): string => `127.0.0.1:${port}`;
 
 class Cluster {
-  readonly seats: Seat[];
+  readonly seats: RunningNode[];
   readonly file: string;
-  private readonly folder = temporaryFolder();
+  private readonly directory = temporaryDirectory();
 
-  constructor(seats: Seat[]) {
-    this.seats = seats;
-    this.file = join(this.folder, 'cluster.json');
+  constructor(runningNodes: RunningNode[]) {
+    this.seats = runningNodes;
+    this.file = join(this.directory, 'cluster.json');
     this.write();
   }
 
@@ -45,18 +45,25 @@ class Cluster {
     writeFileSync(this.file, JSON.stringify({ members, ...change }));
   }
 
-  async start(seat: Seat, flags: readonly string[] = []): Promise<void> {
-    const places = ['--cluster', this.file, '--node', seat.id, '--data-dir', join(this.folder, seat.id)];
-    seat.command = startCommand(['start', ...places, ...flags]);
-    await untilSays(seat.command, /listens on/);
+  async start(runningNode: RunningNode, flags: readonly string[] = []): Promise<void> {
+    const places = [
+      '--cluster',
+      this.file,
+      '--node',
+      runningNode.id,
+      '--data-dir',
+      join(this.directory, runningNode.id),
+    ];
+    runningNode.command = startCommand(['start', ...places, ...flags]);
+    await untilPrints(runningNode.command, /listens on/);
   }
 
   async startAll(): Promise<void> {
-    for (const seat of this.seats) await this.start(seat);
+    for (const runningNode of this.seats) await this.start(runningNode);
   }
 
   /** Signals a node to reload its files, and waits until it has. */
-  async reload({ command }: Seat, event = 'clusterFileRead'): Promise<void> {
+  async reload({ command }: RunningNode, event = 'clusterFileRead'): Promise<void> {
     if (command === undefined) throw new Error('the node does not run');
     const count = (): number => command.stderr().split(`"event":"${event}"`).length;
     const before = count();
@@ -75,11 +82,11 @@ async function forward(to: number): Promise<number> {
     const far = connectSocket(to, '127.0.0.1');
     near.on('error', () => far.destroy()).pipe(far);
     far.on('error', () => near.destroy()).pipe(near);
-    onEnd(() => near.destroy());
-    onEnd(() => far.destroy());
+    onCleanup(() => near.destroy());
+    onCleanup(() => far.destroy());
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  onEnd(() => server.close());
+  onCleanup(() => server.close());
   return (server.address() as AddressInfo).port;
 }
 
@@ -103,15 +110,15 @@ test('members move one after the other while the cluster serves', async () => {
   const cluster = new Cluster([1, 2, 3].map((n) => ({ id: `n${n}`, address: local(ports[n - 1] ?? 0) })));
   await cluster.startAll();
   const client = await connectTo(ports.map(local));
-  for (const [i, seat] of cluster.seats.entries()) {
-    await client.put('before', seat.id);
-    seat.command?.child.kill('SIGTERM');
-    expect((await seat.command?.result)?.code).toBe(0);
-    seat.address = local(ports[3 + i] ?? 0);
+  for (const [i, runningNode] of cluster.seats.entries()) {
+    await client.put('before', runningNode.id);
+    runningNode.command?.child.kill('SIGTERM');
+    expect((await runningNode.command?.result)?.code).toBe(0);
+    runningNode.address = local(ports[3 + i] ?? 0);
     cluster.write();
-    for (const other of cluster.seats) if (other !== seat) await cluster.reload(other);
-    await cluster.start(seat);
-    await client.put('after', seat.id);
+    for (const other of cluster.seats) if (other !== runningNode) await cluster.reload(other);
+    await cluster.start(runningNode);
+    await client.put('after', runningNode.id);
     // Move the next node only when all three are reachable at their current addresses. Nothing is written
     // meanwhile, because followers learn of a commit slightly later.
     const look = async (): Promise<boolean> => {
@@ -122,7 +129,7 @@ test('members move one after the other while the cluster serves', async () => {
       );
       return isAt && Math.min(...applied) > 0 && new Set(applied).size === 1;
     };
-    await until(look, `all of them after ${seat.id} has moved`, () => client.status());
+    await until(look, `all of them after ${runningNode.id} has moved`, () => client.status());
   }
   expect((await client.get('after'))?.text()).toBe('n3');
 });
@@ -131,7 +138,7 @@ test('a node with an outdated cluster file reports the moved member and both add
   const ports = await freePorts(4);
   const cluster = new Cluster([1, 2, 3].map((n) => ({ id: `n${n}`, address: local(ports[n - 1] ?? 0) })));
   await cluster.startAll();
-  const [first, , third] = cluster.seats as [Seat, Seat, Seat];
+  const [first, , third] = cluster.seats as [RunningNode, RunningNode, RunningNode];
   const client = await connectTo([first.address]);
   const { revision } = await client.put('a', '1');
   // Two nodes suffice for a put, so the third may not have finished bootstrap yet.
@@ -145,10 +152,10 @@ test('a node with an outdated cluster file reports the moved member and both add
   third.address = local(ports[3] ?? 0);
   cluster.write();
   await cluster.start(third);
-  const words = `node n3 is unreachable at ${before}, but connects from 127.0.0.1`;
+  const args = `node n3 is unreachable at ${before}, but connects from 127.0.0.1`;
   const troubleOf = async (): Promise<string> =>
     (await client.status()).nodes.find(({ id }) => id === 'n1')?.trouble ?? '';
-  await until(async () => (await troubleOf()).includes(words), words, troubleOf);
+  await until(async () => (await troubleOf()).includes(args), args, troubleOf);
   await until(() => first.command?.stderr().includes('"event":"memberElsewhere"'), 'its line in the log');
   await cluster.reload(first);
   await until(async () => !(await troubleOf()).includes('n3'), 'n3 is reached', troubleOf);
@@ -158,27 +165,27 @@ test('reloading an invalid cluster file changes nothing and logs the reason', as
   const ports = await freePorts(1);
   const cluster = new Cluster([{ id: 'n1', address: local(ports[0] ?? 0) }]);
   await cluster.startAll();
-  const [seat] = cluster.seats as [Seat];
-  const client = await connectTo([seat.address]);
+  const [runningNode] = cluster.seats as [RunningNode];
+  const client = await connectTo([runningNode.address]);
   writeFileSync(cluster.file, '{ "members": [');
-  await cluster.reload(seat, 'clusterFileRefused');
+  await cluster.reload(runningNode, 'clusterFileRefused');
   cluster.seats.push({ id: 'n2', address: 'localhost:1' });
   cluster.write();
-  await cluster.reload(seat, 'clusterFileRefused');
-  expect(seat.command?.stderr()).toContain('can only change member addresses');
+  await cluster.reload(runningNode, 'clusterFileRefused');
+  expect(runningNode.command?.stderr()).toContain('can only change member addresses');
   cluster.seats.pop();
   cluster.write({ limits: { streamsMax: 7 } });
-  await cluster.reload(seat, 'settingsNeedRestart');
-  expect(seat.command?.stderr()).toContain('"settings":["limits.streamsMax"]');
+  await cluster.reload(runningNode, 'settingsNeedRestart');
+  expect(runningNode.command?.stderr()).toContain('"settings":["limits.streamsMax"]');
   cluster.write({ name: 'shop', tls: {} });
-  await cluster.reload(seat, 'settingsNeedRestart');
-  expect(seat.command?.stderr()).toContain('"settings":["name","tls"]');
+  await cluster.reload(runningNode, 'settingsNeedRestart');
+  expect(runningNode.command?.stderr()).toContain('"settings":["name","tls"]');
   await client.put('a', '1');
 });
 
 test('an invalid listen address is rejected with a clear error', async () => {
   const cluster = new Cluster([{ id: 'n1', address: 'localhost:7' }]);
-  const places = ['--cluster', cluster.file, '--node', 'n1', '--data-dir', temporaryFolder()];
+  const places = ['--cluster', cluster.file, '--node', 'n1', '--data-dir', temporaryDirectory()];
   const { code, stderr } = await runCommand(['start', ...places, '--listen', '7401']);
   expect(code, stderr).toBe(2);
   expect(stderr).toContain('listen must be host:port, not "7401"');

@@ -4,7 +4,7 @@
 import { join, relative } from 'node:path';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
-import { root } from './pages.js';
+import { root } from './doc-examples.js';
 
 const entryPoints = {
   kvorum: join(root, 'src/client/index.ts'),

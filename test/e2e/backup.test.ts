@@ -7,14 +7,14 @@ import type { BackupPart } from '../../src/backup/decoder.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
 import { until } from '../waiting.js';
 import {
-  endAll,
+  cleanUpAll,
   pressCtrlC,
   runCommand,
-  runUntilHeard,
+  runUntilNodeResponds,
   startCluster,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandOptions,
   type CommandResult,
   type TestCluster,
@@ -34,7 +34,7 @@ beforeAll(async () => {
   }
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const environment = { ...shared.environment, ...options.environment };
@@ -45,7 +45,7 @@ const headerOf = (parts: readonly BackupPart[]): unknown => parts[0]?.kind === '
 
 describe('kvorum backup save', () => {
   test('writes a complete file that only its owner can read, and prints a summary', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     const { code, stdout, stderr } = await kvorum(['backup', 'save', 'all.backup'], { cwd });
     expect([code, stderr]).toEqual([0, expect.stringContaining('of node') as string]);
     expect(stdout).toContain(`all.backup: revision ${revision} from node`);
@@ -57,7 +57,7 @@ describe('kvorum backup save', () => {
   });
 
   test('names the file after the cluster and date by default, and honours its options', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     const flags = ['--from', 'n2', '--current-only', '--json'];
     const { code, stdout } = await kvorum(['backup', 'save', ...flags], { cwd });
     const [name = ''] = readdirSync(cwd);
@@ -82,15 +82,18 @@ describe('kvorum backup save', () => {
     expect([code, stderr]).toEqual([1, expect.stringContaining('cannot write to stdout') as string]);
   });
 
-  test.each(['stderr', 'stdout'] as const)('continues when its messages on %s are not read', async (stream) => {
-    const cwd = temporaryFolder();
-    const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
-    saving.child[stream]?.destroy();
-    expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
-  });
+  test.each(['stderr', 'stdout'] as const)(
+    'continues when its messages on %s are not read',
+    async (stream) => {
+      const cwd = temporaryDirectory();
+      const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
+      saving.child[stream]?.destroy();
+      expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
+    },
+  );
 
   test('removes the partial file on Ctrl-C and keeps an existing backup', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     writeFileSync(join(cwd, 'all.backup'), 'the one of yesterday');
     // A partial file left by a killed run must not block the next run.
     writeFileSync(join(cwd, 'all.backup.partial'), 'half');
@@ -99,7 +102,7 @@ describe('kvorum backup save', () => {
       environment: shared.environment,
       ownGroup: true,
     });
-    await untilSays(saving, /of node/);
+    await untilPrints(saving, /of node/);
     pressCtrlC(saving);
     expect((await saving.result).code).toBe(130);
     expect(readdirSync(cwd)).toEqual(['all.backup']);
@@ -107,7 +110,7 @@ describe('kvorum backup save', () => {
   });
 
   test('verification rejects a truncated or corrupt backup', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     await kvorum(['backup', 'save', 'all.backup'], { cwd });
     const verified = await kvorum(['backup', 'verify', 'all.backup'], { cwd });
     expect([verified.code, verified.stdout]).toEqual([
@@ -141,13 +144,13 @@ describe('kvorum backup save', () => {
   });
 
   test('explains why it cannot save', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     const missing = await kvorum(['backup', 'save', 'none/all.backup'], { cwd });
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
     const fromNobody = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
     // The timeout may expire between the handshake and the next attempt.
     const stranger = await until(async () => {
-      const result = await runUntilHeard(fromNobody, { cwd, environment: shared.environment });
+      const result = await runUntilNodeResponds(fromNobody, { cwd, environment: shared.environment });
       return !result.stderr.includes(': connected to ') && result;
     }, 'a node to be asked');
     expect([stranger.code, stranger.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);

@@ -7,18 +7,18 @@ import { afterAll, describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import {
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
   startCluster,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandResult,
   type TestCluster,
 } from './processes.js';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** A shared cluster, which the tests in this file must not modify. */
 let shared: Promise<TestCluster> | undefined;
@@ -27,9 +27,9 @@ function sharedCluster(): Promise<TestCluster> {
   return shared;
 }
 
-function clusterFile(folder: string, content: unknown): string {
-  const path = join(folder, 'cluster.json');
-  mkdirSync(folder, { recursive: true });
+function clusterFile(directory: string, content: unknown): string {
+  const path = join(directory, 'cluster.json');
+  mkdirSync(directory, { recursive: true });
   writeFileSync(path, typeof content === 'string' ? content : JSON.stringify(content));
   return path;
 }
@@ -65,31 +65,35 @@ describe('start rejects', () => {
       { members: [{ id: 'n1', address: 'localhost:1' }], raft: { heartbeatIntervalMs: -5 } },
       ['raft'],
     ],
-  ])('a cluster file with %s', async (_name, content, words) => {
-    const folder = temporaryFolder();
-    const file = content === undefined ? join(folder, 'cluster.json') : clusterFile(folder, content);
-    const { code, stderr } = await startNode(file, 'n1', join(folder, 'n1'));
+  ])('a cluster file with %s', async (_name, content, args) => {
+    const directory = temporaryDirectory();
+    const file = content === undefined ? join(directory, 'cluster.json') : clusterFile(directory, content);
+    const { code, stderr } = await startNode(file, 'n1', join(directory, 'n1'));
     expect(code, stderr).toBe(2);
-    for (const word of words) expect(stderr).toContain(word);
+    for (const word of args) expect(stderr).toContain(word);
     expect(stderr).not.toContain('    at ');
   });
 
   test('a node id that is not in the cluster file, naming those that are', async () => {
-    const folder = temporaryFolder();
-    const file = clusterFile(folder, { members: await freeMembers() });
-    const { code, stderr } = await startNode(file, 'n9', join(folder, 'n9'));
+    const directory = temporaryDirectory();
+    const file = clusterFile(directory, { members: await freeMembers() });
+    const { code, stderr } = await startNode(file, 'n9', join(directory, 'n9'));
     expect(code, stderr).toBe(2);
     expect(stderr).toMatch(/n9[^]*n1, n2, n3/);
   });
 
   test('a port that is in use, naming it', async () => {
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     const members = await freeMembers();
     const port = Number(members[0]?.address.split(':')[1]);
     const server = createServer().listen(port, '127.0.0.1');
-    onEnd(() => server.close());
+    onCleanup(() => server.close());
     await new Promise((resolve) => server.once('listening', resolve));
-    const { code, stderr } = await startNode(clusterFile(folder, { members }), 'n1', join(folder, 'n1'));
+    const { code, stderr } = await startNode(
+      clusterFile(directory, { members }),
+      'n1',
+      join(directory, 'n1'),
+    );
     expect(code, stderr).toBeGreaterThan(0);
     expect(stderr).toContain(String(port));
     expect(stderr).toMatch(/in use/);
@@ -97,10 +101,10 @@ describe('start rejects', () => {
 
   test('a data directory that another process has open', async () => {
     const { cluster } = await sharedCluster();
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     const members = await freeMembers();
     const dataFolder = cluster.nodes[0]?.dataDirectory ?? '';
-    const { code, stderr } = await startNode(clusterFile(folder, { members }), 'n1', dataFolder);
+    const { code, stderr } = await startNode(clusterFile(directory, { members }), 'n1', dataFolder);
     expect(code, stderr).toBeGreaterThan(0);
     expect(stderr).toContain(dataFolder);
     expect(stderr).toMatch(/another process|in use|locked/);
@@ -111,11 +115,11 @@ describe('start rejects', () => {
     await client.put('a', '1');
     await cluster.stop('n1');
     await cluster.stop('n2');
-    const folder = cluster.nodes[0]?.dataDirectory ?? '';
-    const { code, stderr } = await startNode(cluster.clusterFile, 'n2', folder);
+    const directory = cluster.nodes[0]?.dataDirectory ?? '';
+    const { code, stderr } = await startNode(cluster.clusterFile, 'n2', directory);
     expect(code, stderr).toBeGreaterThan(0);
     expect(stderr).toContain('n1');
-    expect(stderr).toContain(folder);
+    expect(stderr).toContain(directory);
   });
 
   test('an unknown option and a missing one', async () => {
@@ -131,7 +135,7 @@ describe('a member started with an empty data directory', () => {
     const { cluster, client } = await startCluster();
     await client.put('a', '1');
     await cluster.stop('n3');
-    const { code, stderr } = await startNode(cluster.clusterFile, 'n3', join(temporaryFolder(), 'n3'));
+    const { code, stderr } = await startNode(cluster.clusterFile, 'n3', join(temporaryDirectory(), 'n3'));
     expect(code, stderr).toBeGreaterThan(0);
     expect(stderr).toContain('restore');
     expect((await client.get('a'))?.text()).toBe('1');
@@ -155,7 +159,7 @@ describe('bytes that violate the protocol', () => {
     const { cluster, client } = await sharedCluster();
     for (const address of cluster.endpoints) {
       const socket = new WebSocket(`ws://${address}${path}`);
-      onEnd(() => socket.terminate());
+      onCleanup(() => socket.terminate());
       const closed = new Promise((resolve) => {
         socket.once('close', resolve);
         socket.on('error', () => undefined);
@@ -179,10 +183,18 @@ describe('bytes that violate the protocol', () => {
 
 describe('start', () => {
   test('prints one line when it listens and exits with 0 on Ctrl-C, before or after bootstrap', async () => {
-    const folder = temporaryFolder();
-    const file = clusterFile(folder, { members: await freeMembers() });
-    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(folder, 'n1')]);
-    await untilSays(node, /listens on/);
+    const directory = temporaryDirectory();
+    const file = clusterFile(directory, { members: await freeMembers() });
+    const node = startCommand([
+      'start',
+      '--cluster',
+      file,
+      '--node',
+      'n1',
+      '--data-dir',
+      join(directory, 'n1'),
+    ]);
+    await untilPrints(node, /listens on/);
     node.child.kill('SIGINT');
     const { code, stdout } = await node.result;
     expect(code).toBe(0);
@@ -190,10 +202,18 @@ describe('start', () => {
   });
 
   test('logs which members it is waiting for', async () => {
-    const folder = temporaryFolder();
-    const file = clusterFile(folder, { members: await freeMembers() });
-    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(folder, 'n1')]);
-    await untilSays(node, /n2.*n3/);
+    const directory = temporaryDirectory();
+    const file = clusterFile(directory, { members: await freeMembers() });
+    const node = startCommand([
+      'start',
+      '--cluster',
+      file,
+      '--node',
+      'n1',
+      '--data-dir',
+      join(directory, 'n1'),
+    ]);
+    await untilPrints(node, /n2.*n3/);
     node.child.kill('SIGKILL');
     await node.result;
   });

@@ -5,18 +5,18 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type { ClusterMember, KvorumClient } from '../../src/client/index.js';
-import { makeJoinToken } from '../../src/server/local-folder.js';
+import { makeJoinToken } from '../../src/server/local-data-dir.js';
 import { until } from '../waiting.js';
 import {
   runCommand,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandResult,
   type RunningCommand,
 } from './processes.js';
 
-export interface Seat {
+export interface RunningNode {
   readonly name: string;
   /** host:port */
   readonly address: string;
@@ -26,10 +26,10 @@ export interface Seat {
 
 export class ChangingCluster {
   /** The running nodes, by name. */
-  readonly seats = new Map<string, Seat>();
+  readonly seats = new Map<string, RunningNode>();
   /** The pid of every node process ever started. */
   readonly pids: number[] = [];
-  private readonly folder = temporaryFolder();
+  private readonly directory = temporaryDirectory();
   private readonly ports: number[];
 
   private constructor(ports: number[]) {
@@ -40,7 +40,7 @@ export class ChangingCluster {
   static async begin(nodesMax: number, names: readonly string[] = ['n1']): Promise<ChangingCluster> {
     const cluster = new ChangingCluster(await freePorts(nodesMax));
     const members = names.map((id) => ({ id, address: cluster.newAddress() }));
-    const file = join(cluster.folder, 'cluster.json');
+    const file = join(cluster.directory, 'cluster.json');
     writeFileSync(file, JSON.stringify({ members }));
     await Promise.all(
       members.map(({ id, address }) => cluster.start(id, address, ['--cluster', file, '--node', id])),
@@ -60,23 +60,23 @@ export class ChangingCluster {
     return `127.0.0.1:${port}`;
   }
 
-  folderOf(name: string): string {
-    return join(this.folder, name);
+  directoryOf(name: string): string {
+    return join(this.directory, name);
   }
 
   /** Starts a node in the directory `name`, and waits until it listens. */
-  async start(name: string, address: string, flags: readonly string[]): Promise<Seat> {
-    const dataDirectory = this.folderOf(name);
+  async start(name: string, address: string, flags: readonly string[]): Promise<RunningNode> {
+    const dataDirectory = this.directoryOf(name);
     const command = startCommand(['start', '--data-dir', dataDirectory, ...flags]);
-    await untilSays(command, /listens on/);
-    const seat = { name, address, dataDirectory, command };
-    this.seats.set(name, seat);
+    await untilPrints(command, /listens on/);
+    const runningNode = { name, address, dataDirectory, command };
+    this.seats.set(name, runningNode);
     this.pids.push(command.child.pid ?? 0);
-    return seat;
+    return runningNode;
   }
 
   /** Joins a new node: creates a token from a member's directory, then starts the node with it. */
-  async join(name: string, flags: readonly string[] = [], address = this.newAddress()): Promise<Seat> {
+  async join(name: string, flags: readonly string[] = [], address = this.newAddress()): Promise<RunningNode> {
     return this.start(name, address, this.joinFlags(name, address, flags));
   }
 
@@ -107,23 +107,23 @@ export class ChangingCluster {
 
   /** Sends the signal and waits for the process to exit. */
   async end(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<CommandResult | undefined> {
-    const seat = this.seats.get(name);
+    const runningNode = this.seats.get(name);
     this.seats.delete(name);
-    seat?.command.child.kill(signal);
-    return seat?.command.result;
+    runningNode?.command.child.kill(signal);
+    return runningNode?.command.result;
   }
 
   /** Waits for a node to exit without being signalled. */
   async endsByItself(name: string): Promise<CommandResult | undefined> {
-    const seat = this.seats.get(name);
+    const runningNode = this.seats.get(name);
     this.seats.delete(name);
-    return seat?.command.result;
+    return runningNode?.command.result;
   }
 
   /** Simulates the loss of a machine and its data. */
   async lose(name: string): Promise<void> {
     await this.end(name, 'SIGKILL');
-    rmSync(this.folderOf(name), { recursive: true, force: true });
+    rmSync(this.directoryOf(name), { recursive: true, force: true });
   }
 }
 

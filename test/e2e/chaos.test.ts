@@ -11,19 +11,19 @@ import { until } from '../waiting.js';
 import {
   agreedStatus,
   commandPath,
-  endAll,
+  cleanUpAll,
   runCommand,
   startCluster,
   pressCtrlC,
   startCommand,
-  temporaryFolder,
+  temporaryDirectory,
   untilGone,
-  untilSays,
+  untilPrints,
   type CommandResult,
   type RunningCommand,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** The duration in seconds of a run that the test interrupts. */
 const endless = '600';
@@ -83,7 +83,7 @@ function countIn(path: string, text: string): number {
 }
 
 /** Checks that the report of an interrupted run matches its partial history. */
-function expectCutShort({ stdout }: CommandResult, out: string): void {
+function expectInterrupted({ stdout }: CommandResult, out: string): void {
   const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
   const hasAnswers = operations.some(({ out: { st } }) => st === 'ok');
   expect(stdout).toContain(
@@ -93,7 +93,7 @@ function expectCutShort({ stdout }: CommandResult, out: string): void {
 
 describe('kvorum chaos', () => {
   test('injects kills, torn writes and partitions, and verifies the guarantees', async () => {
-    const out = join(temporaryFolder(), 'out');
+    const out = join(temporaryDirectory(), 'out');
     const faults = 'kill,pause,isolate,torn-tail,damage,reset';
     const result = await runCommand([
       'chaos',
@@ -125,8 +125,8 @@ describe('kvorum chaos', () => {
     const isolated = lines.filter(({ kind, done }) => kind === 'isolate' && done === 'done');
     for (const { pairs } of isolated) expect(pairs).toHaveLength(2);
     // A heavily loaded machine may complete too few operations in 20 seconds.
-    const words = isEnough ? 'Every guarantee held' : 'Nothing broke, but little was tested';
-    expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain(words);
+    const summary = isEnough ? 'Every guarantee held' : 'Nothing broke, but little was tested';
+    expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain(summary);
     expect(readdirSync(join(out, 'logs')).sort()).toEqual(['n1.log', 'n2.log', 'n3.log']);
     expect(existsSync(join(out, 'data'))).toBe(false);
   });
@@ -134,7 +134,7 @@ describe('kvorum chaos', () => {
   test.each(['loss', 'rescue'])(
     'the first cluster ends with %s, and the recovered data is verified',
     async (last) => {
-      const out = join(temporaryFolder(), 'out');
+      const out = join(temporaryDirectory(), 'out');
       const flags = [
         '--seconds',
         '14',
@@ -165,14 +165,14 @@ describe('kvorum chaos', () => {
   );
 
   test('replaces the CA and every certificate under load, and no request fails', async () => {
-    const out = join(temporaryFolder(), 'out');
+    const out = join(temporaryDirectory(), 'out');
     // The first fault of this seed replaces the CA.
     const flags = ['--tls', '--faults', 'certificates', '--seed', '5', '--clients', '3', '--out', out];
     const running = startCommand(['chaos', '--seconds', endless, ...flags], { ownGroup: true });
     const rotation = (): FaultLine | undefined =>
       (linesOf(join(out, 'faults.jsonl')) as FaultLine[]).find(({ done }) => done === 'done');
-    const { words, toNs } = await until(rotation, 'the end of a fault', running.stderr);
-    expect(words).toBe('CA rotated in three steps');
+    const { words: summary, toNs } = await until(rotation, 'the end of a fault', running.stderr);
+    expect(summary).toBe('CA rotated in three steps');
     // Read the history before Ctrl-C, which aborts in-flight requests.
     const operations = await until(() => {
       const all = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
@@ -184,11 +184,11 @@ describe('kvorum chaos', () => {
     pressCtrlC(running);
     const result = await running.result;
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
-    expectCutShort(result, out);
+    expectInterrupted(result, out);
   });
 
   test('Ctrl-C: reports partial results and leaves no process running', async () => {
-    const out = join(temporaryFolder(), 'out');
+    const out = join(temporaryDirectory(), 'out');
     const flags = ['--seconds', endless, '--faults', 'kill,pause,isolate', '--out', out];
     const running = startCommand(['chaos', ...flags], { ownGroup: true });
     const isLoaded = (): boolean =>
@@ -200,7 +200,7 @@ describe('kvorum chaos', () => {
     pressCtrlC(running);
     const result = await running.result;
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
-    expectCutShort(result, out);
+    expectInterrupted(result, out);
     expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain('Cut short');
     await untilGone(children);
   });
@@ -209,7 +209,7 @@ describe('kvorum chaos', () => {
   test.each([1, 3, 4, 6])(
     'Ctrl-C after %i of its processes have started: reports the interruption',
     async (count) => {
-      const out = join(temporaryFolder(), 'out');
+      const out = join(temporaryDirectory(), 'out');
       const running = startCommand(['chaos', '--seconds', endless, '--out', out], { ownGroup: true });
       const children = await untilChildren(running, count);
       pressCtrlC(running);
@@ -217,14 +217,14 @@ describe('kvorum chaos', () => {
       expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
       expect(result.stderr).not.toContain('exited unexpectedly');
       // The load may have started, and completed some operations, before the signal arrived.
-      expectCutShort(result, out);
+      expectInterrupted(result, out);
       expect(existsSync(join(out, 'report.html'))).toBe(true);
       await untilGone(children);
     },
   );
 
   test('its stopped nodes exit too when it is killed with SIGKILL', async () => {
-    const out = join(temporaryFolder(), 'out');
+    const out = join(temporaryDirectory(), 'out');
     const running = startCommand([
       'chaos',
       '--seconds',
@@ -249,7 +249,7 @@ describe('kvorum chaos', () => {
     const { cluster, client } = await startCluster();
     await client.put('mine', 'stays');
     const pids = cluster.nodes.map(({ id }) => cluster.pid(id));
-    const out = join(temporaryFolder(), 'out');
+    const out = join(temporaryDirectory(), 'out');
     const endpoints = ['--endpoints', cluster.endpoints.join(',')];
     const result = await runCommand(['chaos', ...endpoints, '--seconds', '8', '--seed', '2', '--out', out]);
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
@@ -274,18 +274,18 @@ describe('kvorum chaos', () => {
     [['--out', commandPath], 'kvorum.js is a file; give a new or empty directory'],
     [['--minutes', '0'], 'from 1 to 180; use --seconds for a shorter run'],
     [['--minutes', '181'], 'from 1 to 180: all operations are kept in memory'],
-  ])('%j is rejected with a clear error', async (flags, words) => {
+  ])('%j is rejected with a clear error', async (flags, summary) => {
     const result = await runCommand(['chaos', ...flags]);
     expect(result.code).toBe(2);
-    expect(result.stderr).toContain(words);
+    expect(result.stderr).toContain(summary);
     expect(result.stdout).toBe('');
   });
 
   test.each([
     ['by itself', 1, /load process c\d ended with SIGKILL/],
     ['while the run is cut short', 130, /stopping; the history so far will be checked/],
-  ])('a load process that exits %s', async (when, expected, words) => {
-    const out = join(temporaryFolder(), 'out');
+  ])('a load process that exits %s', async (when, expected, summary) => {
+    const out = join(temporaryDirectory(), 'out');
     const running = startCommand([
       'chaos',
       '--seconds',
@@ -308,11 +308,11 @@ describe('kvorum chaos', () => {
       // A stopped process cannot shut down cleanly before it is killed.
       process.kill(load, 'SIGSTOP');
       running.child.kill('SIGTERM');
-      await untilSays(running, words);
+      await untilPrints(running, summary);
     }
     process.kill(load, 'SIGKILL');
     const { code, stdout, stderr } = await running.result;
-    expect(stderr).toMatch(words);
+    expect(stderr).toMatch(summary);
     expect(when === 'by itself' ? stderr : stdout).toMatch(/load process c\d ended with SIGKILL/);
     // Other clients may have read the process's last, unrecorded write. The result is then inconclusive, not
     // a violation.

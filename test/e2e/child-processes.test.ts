@@ -4,16 +4,16 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { patienceMs, until } from '../waiting.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import {
   commandPath,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   processRuns,
   startCluster,
   startCommand,
   startProgram,
-  temporaryFolder,
+  temporaryDirectory,
   untilGone,
   type RunningCommand,
   type TestCluster,
@@ -26,7 +26,7 @@ beforeAll(async () => {
   shared = await startCluster();
   ({ revision } = await shared.client.put('watched', ''));
 });
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 type Verb = 'lock' | 'elect' | 'watch';
 let names = 0;
@@ -42,13 +42,13 @@ const worker = `trap 'echo $$ > cleaning; until [ -e finish ]; do sleep 0.05; do
 echo $$ > worker; while :; do sleep 0.05; done`;
 
 function start(verb: Verb, script: string, onTerminal: boolean): Run {
-  const [directory, name] = [temporaryFolder(), `locks/${++names}`];
+  const [directory, name] = [temporaryDirectory(), `locks/${++names}`];
   writeFileSync(join(directory, 'worker.sh'), worker);
   writeFileSync(join(directory, 'main.sh'), script);
   const args =
     verb === 'watch'
       ? ['watch', 'watched', '--from', `${revision}`, '--exec', '. ./main.sh']
-      : [verb, name, '--ttl', `${2 * patienceMs}ms`, '--', 'sh', 'main.sh'];
+      : [verb, name, '--ttl', `${2 * waitTimeoutMs}ms`, '--', 'sh', 'main.sh'];
   const options = { environment: shared.environment, cwd: directory, ownGroup: true, keepsInput: true };
   if (!onTerminal) return { command: startCommand(args, options), directory, name };
   // The shell stays, so that the terminal does not hang up and end the processes by itself.
@@ -63,7 +63,7 @@ function numberIn({ directory }: Run, file: string): Promise<number> {
 
 async function pidIn(run: Run, file: string): Promise<number> {
   const pid = await numberIn(run, file);
-  onEnd(() => processRuns(pid) && process.kill(pid, 'SIGKILL'));
+  onCleanup(() => processRuns(pid) && process.kill(pid, 'SIGKILL'));
   return pid;
 }
 

@@ -8,14 +8,14 @@ import { errorCodes } from '../../src/base/errors.js';
 import { defaultClientLimits } from '../../src/client/engine/limits.js';
 import { optionNames } from '../../src/client/options.js';
 import { TinyServer } from '../client/tiny-server.js';
-import { blocksOf, problemsOf, root, withEndpoints } from './pages.js';
-import { endAll, onEnd, startCluster, startProgram } from './processes.js';
+import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
+import { cleanUpAll, onCleanup, startCluster, startProgram } from './processes.js';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 test('with allowExitOnIdle a process exits without close, but only after its calls complete', async () => {
   const server = await new TinyServer().start();
-  onEnd(() => server.stop());
+  onCleanup(() => server.stop());
   // Nothing listens on the second endpoint. Reconnect attempts must not keep the process alive either.
   const code = `
     import { connect } from 'kvorum';
@@ -25,11 +25,11 @@ test('with allowExitOnIdle a process exits without close, but only after its cal
     console.log((await kv.get('a')).text());
     if (process.argv.includes('close')) await kv.close().then(() => console.log('closed'));
   `;
-  for (const [words, output] of [
+  for (const [args, output] of [
     [[], 'x\n'],
     [['close'], 'x\nclosed\n'],
   ] as const) {
-    const program = ['--input-type=module', '--eval', code, ...words];
+    const program = ['--input-type=module', '--eval', code, ...args];
     const result = await startProgram(process.execPath, program, { cwd: root }).result;
     // Exit code 13 would mean that the process exited during a top-level await.
     expect(result).toMatchObject({ code: 0, stdout: output, stderr: '' });
@@ -38,16 +38,12 @@ test('with allowExitOnIdle a process exits without close, but only after its cal
 
 /** Runs the examples of a page as one program against a cluster, and returns its output. */
 async function outputOf(program: string): Promise<string[]> {
-  expect(problemsOf([program])).toEqual([]);
+  expect(compileErrorsOf([program])).toEqual([]);
   const { cluster } = await startCluster();
   const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
   const code = ts.transpile(withEndpoints(program, cluster.endpoints), options);
-  const words = ['--input-type=module', '--eval', code];
-  const {
-    stdout,
-    stderr,
-    code: exitCode,
-  } = await startProgram(process.execPath, words, { cwd: root }).result;
+  const args = ['--input-type=module', '--eval', code];
+  const { stdout, stderr, code: exitCode } = await startProgram(process.execPath, args, { cwd: root }).result;
   // The event listeners in docs/client.md print these lines whenever a node responds late.
   const listened = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
   expect({ exitCode, stderr: stderr.replace(listened, '') }).toEqual({ exitCode: 0, stderr: '' });

@@ -5,20 +5,20 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
-import { authorityOf, issued } from '../certificates/helpers.js';
+import { caOf, issued } from '../certificates/helpers.js';
 import { TinyServer } from '../client/tiny-server.js';
 import {
   commandPath,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
   runUntil,
-  runUntilHeard,
+  runUntilNodeResponds,
   startCluster,
   startCommand,
   startProgram,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandOptions,
   type CommandResult,
   type TestCluster,
@@ -33,7 +33,7 @@ beforeAll(async () => {
 /** Bash reads `.bashrc` when its stdin is a socket, and Node's pipes are sockets. */
 const noRc = '--norc';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const environment = { ...shared.environment, ...options.environment };
@@ -41,17 +41,17 @@ function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise
 }
 
 describe('a cluster with TLS', () => {
-  const authority = authorityOf();
+  const authority = caOf();
   const { cert, key } = issued(authority, 'user/orders');
 
   test('accepts its own client certificate and rejects one from another cluster', async () => {
     const tls = { ...issued(authority, 'node/n1'), requestCert: true };
     const server = await new TinyServer(0, tls).start();
-    onEnd(() => server.stop());
-    const folder = temporaryFolder();
+    onCleanup(() => server.stop());
+    const directory = temporaryDirectory();
     const save = (name: string, text: string): string => {
-      writeFileSync(join(folder, name), text);
-      return join(folder, name);
+      writeFileSync(join(directory, name), text);
+      return join(directory, name);
     };
     const flags = ['--endpoints', server.endpoint, '--ca', save('ca.crt', authority.pem)];
     // Containers often receive the PEM text instead of a file path.
@@ -61,7 +61,9 @@ describe('a cluster with TLS', () => {
     expect(await kvorum(['get', 'k', ...flags, ...files])).toMatchObject({ code: 0, stdout: 'v' });
     const other = issued(authority, 'user/orders', { cluster: 'wares' });
     const strange = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
-    const refused = await runUntilHeard(['get', 'k', ...flags, '--timeout', '3s'], { environment: strange });
+    const refused = await runUntilNodeResponds(['get', 'k', ...flags, '--timeout', '3s'], {
+      environment: strange,
+    });
     expect(refused).toMatchObject({ code: 5, stdout: '' });
     expect(refused.stderr).toContain('it belongs to the cluster shop, not wares');
   });
@@ -381,7 +383,7 @@ describe('errors with --json', () => {
 
   test('come last after other output, including after a signal', async () => {
     const command = startCommand(['sim', '--json', '--seeds', '1000000', '--workers', '1']);
-    await untilSays(command, /sim/);
+    await untilPrints(command, /sim/);
     command.child.kill('SIGINT');
     const { code, stdout, stderr } = await command.result;
     expect(code).toBe(130);
@@ -393,10 +395,10 @@ describe('errors with --json', () => {
 
   test('a timeout exits with 6 and warns that the write may have taken effect', async () => {
     const server = await new TinyServer().start();
-    onEnd(() => server.stop());
+    onCleanup(() => server.stop());
     server.isMute = true;
     const where = ['--endpoints', server.endpoint, '--timeout', '4s'];
-    const { code, stderr } = await runUntilHeard(['put', 'a', 'b', '--json', ...where]);
+    const { code, stderr } = await runUntilNodeResponds(['put', 'a', 'b', '--json', ...where]);
     expect(code, stderr).toBe(6);
     expect(JSON.parse(stderr)).toMatchObject({
       error: { code: 'TIMEOUT', outcome: 'unknown', retryable: false, exitCode: 6 },
@@ -452,8 +454,8 @@ describe('invalid input', () => {
     const key = await kvorum(['put', 'k'.repeat(4_097), 'v']);
     expect(key.code, key.stderr).toBe(2);
     expect(key.stderr).toMatch(/TOO_LARGE.*4[,.]?096/);
-    const folder = temporaryFolder();
-    writeFileSync(join(folder, 'value'), 'x');
+    const directory = temporaryDirectory();
+    writeFileSync(join(directory, 'value'), 'x');
     const value = await kvorum(['put', 'k', '-'], { input: Buffer.alloc(1_048_577) });
     expect(value.code, value.stderr).toBe(2);
     expect(value.stderr).toMatch(/TOO_LARGE.*1[,.]?048[,.]?576/);
@@ -501,7 +503,7 @@ describe('bench', () => {
   test('reports a timeout when no node responds', async () => {
     const [port] = await freePorts(1);
     const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '2s'];
-    const { code, stdout, stderr } = await runUntilHeard(['bench', ...where]);
+    const { code, stdout, stderr } = await runUntilNodeResponds(['bench', ...where]);
     expect({ code, stdout }).toEqual({ code: 5, stdout: '' });
     expect(stderr).toMatch(/error UNAVAILABLE: no request succeeded for 2 s while .*ECONNREFUSED/);
   });
@@ -541,12 +543,12 @@ describe('bench', () => {
   });
 
   test('starts its own cluster and cleans it up', async () => {
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     const short = ['--keys', '100', '--clients', '4', '--total', '100', '--warm-up', '1', '--ops', 'stale'];
-    const { stdout } = await runUntil(['bench', '--data-dir', folder, ...short]);
+    const { stdout } = await runUntil(['bench', '--data-dir', directory, ...short]);
     expect(stdout).toMatch(/stale +4 +\d+/);
-    const left = startProgram('ls', ['-A', folder]);
-    onEnd(() => left.child.kill('SIGKILL'));
+    const left = startProgram('ls', ['-A', directory]);
+    onCleanup(() => left.child.kill('SIGKILL'));
     expect((await left.result).stdout).toBe('');
   });
 });

@@ -2,18 +2,18 @@
 
 import { afterEach, describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/client/index.js';
-import { InVain, patienceMs, until } from '../waiting.js';
+import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 import {
   agreedStatus,
   connectTo,
   currentLeader,
-  endAll,
+  cleanUpAll,
   startCluster,
   startProgram,
-  untilWhole,
+  untilAllCaughtUp,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /**
  * Retries the call until it fails with UNAVAILABLE. A request that is in flight at its deadline fails with
@@ -21,13 +21,13 @@ afterEach(endAll);
  */
 async function untilUnavailable(call: () => Promise<unknown>): Promise<void> {
   const answered = (): never => {
-    throw new InVain('there was an answer');
+    throw new AbortWait('there was an answer');
   };
   const look = async (): Promise<boolean> => {
     const error = await call().then(answered, (reason: unknown) => reason);
     if (KvorumError.is(error, 'TIMEOUT')) return false;
     if (KvorumError.is(error, 'UNAVAILABLE')) return true;
-    throw new InVain(String(error));
+    throw new AbortWait(String(error));
   };
   await until(look, 'UNAVAILABLE');
 }
@@ -62,7 +62,7 @@ describe('three processes', () => {
     expect(second).not.toBe(first);
     expect((await client.get('a'))?.text()).toBe('2');
     cluster.start(first);
-    await untilWhole(cluster, client);
+    await untilAllCaughtUp(cluster, client);
     const { nodes } = await agreedStatus(client);
     expect(new Set(nodes.map((node) => node.stateHash)).size).toBe(1);
     expect(nodes.find((node) => node.id === first)).toMatchObject({ reachable: true, state: 'running' });
@@ -80,7 +80,7 @@ describe('three processes', () => {
     const reading = direct.get('a');
     cluster.signal(stopped, 'SIGCONT');
     expect((await reading)?.text()).toBe('after');
-    await untilWhole(cluster, client);
+    await untilAllCaughtUp(cluster, client);
     const { nodes } = await agreedStatus(client);
     expect(new Set(nodes.map((node) => node.stateHash)).size).toBe(1);
   });
@@ -126,7 +126,7 @@ describe('three processes', () => {
 
   test('lose nothing while each node is killed and restarted under load', async () => {
     const script = new URL('./kill-each.js', import.meta.url).pathname;
-    const flags = ['--writes', '3000', '--turns', '1', '--patience-ms', String(patienceMs)];
+    const flags = ['--writes', '3000', '--turns', '1', '--patience-ms', String(waitTimeoutMs)];
     const result = await startProgram(process.execPath, [script, ...flags]).result;
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
     expect(result.stdout).toContain('3000 of 3000 writes acknowledged, 0 unknown, 3 nodes killed');

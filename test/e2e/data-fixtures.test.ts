@@ -14,9 +14,9 @@ import {
   type ExpectedEntry,
 } from '../compat/fixtures.js';
 import { until } from '../waiting.js';
-import { connectTo, endAll, runCommand, startCommand, temporaryFolder } from './processes.js';
+import { connectTo, cleanUpAll, runCommand, startCommand, temporaryDirectory } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 const three = ['n1', 'n2', 'n3'];
 
@@ -65,7 +65,7 @@ const limits = [
 ];
 
 test('the data directories of 13795380 open whole', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const expected = unpackFixture('13795380', cwd);
   const { kv } = await startNodes(cwd, three, '');
   await expectWhole(kv, expected);
@@ -79,7 +79,7 @@ test('the data directories of 13795380 open whole', async () => {
 });
 
 test('the backup of 13795380 restores, and its export imports with a raised revision', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const { entries } = unpackFixture('13795380', cwd);
   const saved = entries.filter(({ modRevision, leaseId }) => modRevision <= 1_037 && leaseId === 0);
   const restored = await entriesOf(
@@ -106,7 +106,7 @@ test('the backup of 13795380 restores, and its export imports with a raised revi
 });
 
 test('a cluster of a046669 is migrated with its revisions, and later backups are renumbered', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const expected = unpackFixture('a046669', cwd);
   const before = three.map((id) => fingerprint(join(cwd, id)));
   const refused = await runCommand(
@@ -151,7 +151,7 @@ test('a cluster of a046669 is migrated with its revisions, and later backups are
 });
 
 test('writes that a046669 had only in its log are migrated, with or without history', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const expected = unpackFixture('a046669-log', cwd);
   await kvorum(cwd, 'backup', 'save', 'whole.backup', '--data-dir', 'n1');
   await expectWhole((await startNodes(cwd, ['n1'], 'whole-', ['--restore', 'whole.backup'])).kv, expected);

@@ -7,32 +7,34 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { freePorts } from '../../src/cli/local-cluster.js';
-import { loadingFilesMin } from '../../src/server/space/open-files.js';
+import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { ownVersions } from '../../src/wire/versions.js';
 import { until } from '../waiting.js';
 import {
   commandPath,
   connectTo,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   startProgram,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type RunningCommand,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** Starts a single-node cluster in a process limited to `limit` file descriptors. */
-async function startWithin(limit: number): Promise<{ readonly port: number; readonly node: RunningCommand }> {
-  const folder = temporaryFolder();
+async function startWithFileLimit(
+  limit: number,
+): Promise<{ readonly port: number; readonly node: RunningCommand }> {
+  const directory = temporaryDirectory();
   const [port = 0] = await freePorts(1);
-  const cluster = join(folder, 'cluster.json');
+  const cluster = join(directory, 'cluster.json');
   // Small segments make the node open files constantly.
   const wal = { segmentBytes: 65_536 };
   writeFileSync(cluster, JSON.stringify({ members: [{ id: 'n1', address: `127.0.0.1:${port}` }], wal }));
-  const flags = ['--cluster', cluster, '--node', 'n1', '--data-dir', join(folder, 'n1')];
+  const flags = ['--cluster', cluster, '--node', 'n1', '--data-dir', join(directory, 'n1')];
   const script = `ulimit -n ${limit}; exec "$@"`;
   const parts = ['-c', script, 'sh', process.execPath, commandPath, 'start', ...flags];
   return { port, node: startProgram('sh', parts) };
@@ -41,9 +43,9 @@ async function startWithin(limit: number): Promise<{ readonly port: number; read
 /**
  * Connects as a client and stays connected. Resolves with `greeted`, or with the reason for the rejection.
  */
-async function greet(port: number): Promise<string> {
+async function handshake(port: number): Promise<string> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/client`);
-  onEnd(() => socket.terminate());
+  onCleanup(() => socket.terminate());
   let answer: string | undefined;
   socket.on('open', () =>
     socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }])),
@@ -56,7 +58,7 @@ async function greet(port: number): Promise<string> {
 
 // Below 40, some versions of Node cannot even load the program.
 test.each([40, 60, loadingFilesMin - 1])('a limit of %i is rejected with a clear error', async (limit) => {
-  const { node } = await startWithin(limit);
+  const { node } = await startWithFileLimit(limit);
   const { code, stderr } = await node.result;
   expect(stderr).toMatch(/ulimit -n/);
   expect(stderr.trim().split('\n')).toHaveLength(1);
@@ -64,10 +66,10 @@ test.each([40, 60, loadingFilesMin - 1])('a limit of %i is rejected with a clear
 });
 
 test('a connection storm beyond a low limit is rejected without affecting other clients', async () => {
-  const { node, port } = await startWithin(loadingFilesMin);
-  await untilSays(node, /listens on/);
+  const { node, port } = await startWithFileLimit(loadingFilesMin);
+  await untilPrints(node, /listens on/);
   const planned = /at most (\d+) clients at once .*; the file descriptor limit is 128\b/;
-  await untilSays(node, planned);
+  await untilPrints(node, planned);
   const said = planned.exec(node.stderr());
   const clientsMax = Number(said?.[1]);
   expect(clientsMax).toBeGreaterThan(8);
@@ -77,12 +79,12 @@ test('a connection storm beyond a low limit is rejected without affecting other 
   // First, more silent connections at once than there are descriptors.
   for (let count = 0; count < 2 * loadingFilesMin; count++) {
     const silent = connectSocket(port, '127.0.0.1').on('error', () => undefined);
-    onEnd(() => silent.destroy());
+    onCleanup(() => silent.destroy());
   }
   // Then, one at a time, clients that complete the handshake and stay connected.
   let greeted = 0;
-  let answer = await greet(port);
-  for (; answer === 'greeted' && greeted < loadingFilesMin; answer = await greet(port)) greeted++;
+  let answer = await handshake(port);
+  for (; answer === 'greeted' && greeted < loadingFilesMin; answer = await handshake(port)) greeted++;
   expect(answer).toMatch(new RegExp(`^OVERLOADED: .*limit of ${clientsMax} clients`));
   expect(greeted).toBe(clientsMax - 1);
   // Write enough to fill several log segments.

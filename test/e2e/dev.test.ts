@@ -7,19 +7,19 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import type { ClusterStatus } from '../../src/client/index.js';
 import { aWhile } from '../waiting.js';
 import {
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   processRuns,
   runCommand,
   runUntil,
   startCommand,
-  temporaryFolder,
+  temporaryDirectory,
   untilGone,
-  untilSays,
+  untilPrints,
   type RunningCommand,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 interface Dev {
   readonly command: RunningCommand;
@@ -32,14 +32,14 @@ async function firstPort(): Promise<number> {
   return port ?? 0;
 }
 
-function startDev(folder: string, port: number, ...more: string[]): Dev {
-  const command = startCommand(['dev', '--data-dir', folder, '--port', String(port), ...more]);
+function startDev(directory: string, port: number, ...more: string[]): Dev {
+  const command = startCommand(['dev', '--data-dir', directory, '--port', String(port), ...more]);
   const endpoints = [0, 1, 2].map((offset) => `127.0.0.1:${port + offset}`).join(',');
   return { command, endpoints };
 }
 
 async function untilReady(dev: Dev): Promise<void> {
-  await untilSays(dev.command, /Ctrl-C stops the cluster/);
+  await untilPrints(dev.command, /Ctrl-C stops the cluster/);
 }
 
 async function nodePids(dev: Dev): Promise<number[]> {
@@ -48,18 +48,18 @@ async function nodePids(dev: Dev): Promise<number[]> {
   const parts = ['status', '--json', '--endpoints', dev.endpoints];
   const { stdout } = await runUntil(parts, {}, (result) => pidsIn(result.stdout).length === 3);
   const pids = pidsIn(stdout);
-  for (const pid of pids) onEnd(() => processRuns(pid) && process.kill(pid, 'SIGKILL'));
+  for (const pid of pids) onCleanup(() => processRuns(pid) && process.kill(pid, 'SIGKILL'));
   return pids;
 }
 
 describe('kvorum dev', () => {
   test('reports readiness and usage, stops on Ctrl-C, and keeps its data across restarts', async () => {
-    const folder = join(temporaryFolder(), 'data');
-    const dev = startDev(folder, await firstPort());
+    const directory = join(temporaryDirectory(), 'data');
+    const dev = startDev(directory, await firstPort());
     await untilReady(dev);
     expect(dev.command.stdout()).toMatch(/ready after \d+\.\d s: 3 nodes, leader n[123]/);
     expect(dev.command.stdout()).toContain(dev.endpoints);
-    expect(readFileSync(join(folder, '.gitignore'), 'utf8')).toMatch(/^\*$/m);
+    expect(readFileSync(join(directory, '.gitignore'), 'utf8')).toMatch(/^\*$/m);
 
     // The three commands that it prints work verbatim.
     const commands = dev.command
@@ -69,8 +69,8 @@ describe('kvorum dev', () => {
     expect(commands).toHaveLength(3);
     const outputs: string[] = [];
     for (const line of commands) {
-      const words = line.trim().split(' ');
-      outputs.push((await runUntil(words.slice(2))).stdout);
+      const args = line.trim().split(' ');
+      outputs.push((await runUntil(args.slice(2))).stdout);
     }
     expect(outputs[0]).toMatch(/^revision \d+\n$/);
     expect(outputs[1]).toBe('hello');
@@ -82,7 +82,7 @@ describe('kvorum dev', () => {
     expect((await dev.command.result).code).toBe(0);
     await untilGone(pids);
 
-    const again = startCommand(['dev', '--data-dir', folder]);
+    const again = startCommand(['dev', '--data-dir', directory]);
     const second = { command: again, endpoints: dev.endpoints };
     await untilReady(second);
     const { stdout } = await runCommand(['get', 'greeting', '--endpoints', dev.endpoints]);
@@ -94,10 +94,10 @@ describe('kvorum dev', () => {
   });
 
   test('returns to an earlier state when copies of its directories are restored', async () => {
-    const folder = join(temporaryFolder(), 'data');
+    const directory = join(temporaryDirectory(), 'data');
     const port = await firstPort();
     const session = async (parts: readonly string[]): Promise<string> => {
-      const dev = startDev(folder, port);
+      const dev = startDev(directory, port);
       await untilReady(dev);
       const { stdout } = await runUntil([...parts, '--endpoints', dev.endpoints]);
       dev.command.child.kill('SIGTERM');
@@ -105,16 +105,16 @@ describe('kvorum dev', () => {
       return stdout;
     };
     await session(['put', 'copied', 'before']);
-    cpSync(folder, `${folder}.copy`, { recursive: true });
+    cpSync(directory, `${directory}.copy`, { recursive: true });
     await session(['put', 'copied', 'after']);
-    rmSync(folder, { recursive: true });
-    renameSync(`${folder}.copy`, folder);
+    rmSync(directory, { recursive: true });
+    renameSync(`${directory}.copy`, directory);
     expect(await session(['get', 'copied'])).toBe('before');
     expect(await session(['put', 'copied', 'again'])).toBe('revision 2\n');
   });
 
   test('leaves no process behind when it is killed with SIGKILL', async () => {
-    const dev = startDev(join(temporaryFolder(), 'data'), await firstPort());
+    const dev = startDev(join(temporaryDirectory(), 'data'), await firstPort());
     await untilReady(dev);
     const pids = await nodePids(dev);
     expect(pids).toHaveLength(3);
@@ -125,31 +125,31 @@ describe('kvorum dev', () => {
 
   test.each([0, 100, 400, 800])('leaves no process behind on Ctrl-C after %d ms', async (delayMs) => {
     const port = await firstPort();
-    const dev = startDev(join(temporaryFolder(), 'data'), port);
-    await untilSays(dev.command, /./);
+    const dev = startDev(join(temporaryDirectory(), 'data'), port);
+    await untilPrints(dev.command, /./);
     await aWhile(delayMs);
     dev.command.child.kill('SIGINT');
     const { code, stderr } = await dev.command.result;
     expect(code, stderr).toBe(0);
     // All processes have released their ports and directories, so a second start succeeds.
-    const again = startDev(join(temporaryFolder(), 'data'), port);
+    const again = startDev(join(temporaryDirectory(), 'data'), port);
     await untilReady(again);
     again.command.child.kill('SIGINT');
     await again.command.result;
   });
 
   test('rejects a different size or port for an existing directory, and exits when a port is in use', async () => {
-    const folder = join(temporaryFolder(), 'data');
+    const directory = join(temporaryDirectory(), 'data');
     const port = await firstPort();
-    const dev = startDev(folder, port);
+    const dev = startDev(directory, port);
     await untilReady(dev);
-    const resized = await runCommand(['dev', '--data-dir', folder, '--nodes', '5']);
+    const resized = await runCommand(['dev', '--data-dir', directory, '--nodes', '5']);
     expect(resized.code, resized.stderr).toBe(2);
     expect(resized.stderr).toContain('--data-dir');
     const moved = await runCommand([
       'dev',
       '--data-dir',
-      folder,
+      directory,
       '--port',
       String(port === 9_000 ? 9_100 : 9_000),
     ]);
@@ -157,7 +157,7 @@ describe('kvorum dev', () => {
     const clash = await runCommand([
       'dev',
       '--data-dir',
-      join(temporaryFolder(), 'data'),
+      join(temporaryDirectory(), 'data'),
       '--port',
       String(port),
     ]);

@@ -11,15 +11,15 @@ import { fingerprint } from '../compat/fixtures.js';
 import { until } from '../waiting.js';
 import {
   connectTo,
-  endAll,
+  cleanUpAll,
   runCommand,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type RunningCommand,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** The address of a one-node cluster, and the command that starts it in `cwd`. */
 function oneNode(cwd: string, name: string, port: number | undefined): { address: string; start: string[] } {
@@ -35,7 +35,7 @@ async function kill({ child, result }: RunningCommand): Promise<void> {
 }
 
 test('a target takes over from a lost source, and its data can be saved and restored', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const ports = await freePorts(3);
   const [source, target, restored] = [
     oneNode(cwd, 'a', ports[0]),
@@ -47,7 +47,7 @@ test('a target takes over from a lost source, and its data can be saved and rest
   await from.put('balance', '100');
   const mirror = ['mirror', '--endpoints', source.address, '--to', target.address];
   const running = startCommand([...mirror, '--json']);
-  await untilSays(running, /"phase":"following"/);
+  await untilPrints(running, /"phase":"following"/);
   await kill(running);
   const lost = await from.put('balance', '90');
   await kill(sourceNode);
@@ -85,7 +85,7 @@ test('a target takes over from a lost source, and its data can be saved and rest
 });
 
 test('after a killed restore, a node starts only with a backup', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const ports = await freePorts(2);
   const [original, copy] = [oneNode(cwd, 'a', ports[0]), oneNode(cwd, 'b', ports[1])];
   startCommand(original.start, { cwd });

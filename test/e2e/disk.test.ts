@@ -8,24 +8,24 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/client/index.js';
 import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
-import { readJsonFile, writeJsonFile } from '../../src/storage/folder/json-file.js';
+import { readJsonFile, writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import {
   connectTo,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
   startCluster,
-  temporaryFolder,
+  temporaryDirectory,
   type CommandResult,
   type TestCluster,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** Starts n1 outside the cluster's supervision, to observe how it exits. */
 function startFirst({ cluster }: Pick<TestCluster, 'cluster'>): Promise<CommandResult> {
-  const folder = cluster.nodes[0]?.dataDirectory ?? '';
-  return runCommand(['start', '--cluster', cluster.clusterFile, '--node', 'n1', '--data-dir', folder]);
+  const directory = cluster.nodes[0]?.dataDirectory ?? '';
+  return runCommand(['start', '--cluster', cluster.clusterFile, '--node', 'n1', '--data-dir', directory]);
 }
 
 function fileOfFirst({ cluster }: Pick<TestCluster, 'cluster'>, ...path: string[]): string {
@@ -49,8 +49,12 @@ async function expectOthersGoOn({ client }: Pick<TestCluster, 'client'>): Promis
 describe('a node', () => {
   test('without peers refuses to start on a flipped bit in its log, and reports the location', async () => {
     const [port] = await freePorts(1);
-    const cluster = new LocalCluster({ directory: temporaryFolder(), ports: [port ?? 0], logLevel: 'error' });
-    onEnd(() => cluster.stopAll());
+    const cluster = new LocalCluster({
+      directory: temporaryDirectory(),
+      ports: [port ?? 0],
+      logLevel: 'error',
+    });
+    onCleanup(() => cluster.stopAll());
     cluster.startAll();
     const shared = { cluster, client: await connectTo(cluster.endpoints) };
     await writeSome(shared);

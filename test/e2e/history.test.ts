@@ -3,15 +3,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { blocksOf, root } from './pages.js';
-import { endAll, runCommand, startCluster, type CommandResult, type TestCluster } from './processes.js';
+import { blocksOf, root } from './doc-examples.js';
+import { cleanUpAll, runCommand, startCluster, type CommandResult, type TestCluster } from './processes.js';
 
 let shared: TestCluster;
 
 beforeAll(async () => {
   shared = await startCluster();
 });
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 function kvorum(parts: readonly string[], input = ''): Promise<CommandResult> {
   return runCommand(parts, { input, environment: shared.environment });
@@ -36,7 +36,7 @@ describe('txn', () => {
 
   test('reports the location of an error in the file, and applies nothing', async () => {
     const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
-    for (const [text, words] of [
+    for (const [text, args] of [
       [wrong, 'stdin, line 2, column 19: value must be text'],
       [
         'success:\n  - { put: wrong, value: x }\n  - { putt: wrong }\n',
@@ -50,7 +50,7 @@ describe('txn', () => {
     ] as const) {
       const { code, stdout, stderr } = await kvorum(['txn', '-'], text);
       expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
-      expect(stderr).toContain(words);
+      expect(stderr).toContain(args);
     }
     expect((await kvorum(['txn', 'no-such-file'])).stderr).toContain('cannot read no-such-file');
     expect((await kvorum(['get', 'wrong'])).code).toBe(3);

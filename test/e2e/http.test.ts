@@ -7,12 +7,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { until } from '../waiting.js';
 import {
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   startCluster,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type TestCluster,
 } from './processes.js';
 
@@ -22,7 +22,7 @@ beforeAll(async () => {
   shared = await startCluster();
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 async function get(address: string | undefined, path: string): Promise<{ status: number; body: string }> {
   const response = await fetch(`http://${address}${path}`);
@@ -38,14 +38,22 @@ describe('HTTP', () => {
   });
 
   test('a node that waits for the others is alive, not ready', async () => {
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     const ports = await freePorts(3);
     const members = ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ members }));
-    const file = join(folder, 'cluster.json');
-    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(folder, 'n1')]);
-    await untilSays(node, /listens on/);
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));
+    const file = join(directory, 'cluster.json');
+    const node = startCommand([
+      'start',
+      '--cluster',
+      file,
+      '--node',
+      'n1',
+      '--data-dir',
+      join(directory, 'n1'),
+    ]);
+    await untilPrints(node, /listens on/);
     expect((await get(members[0]?.address, '/livez')).status).toBe(200);
     expect((await get(members[0]?.address, '/readyz')).status).toBe(503);
   });
@@ -61,7 +69,7 @@ describe('HTTP', () => {
     expect((await get(shared.cluster.endpoints[0], '/nowhere')).status).toBe(404);
     const port = Number(shared.cluster.endpoints[0]?.split(':')[1]);
     const socket = connectSocket(port, '127.0.0.1');
-    onEnd(() => socket.destroy());
+    onCleanup(() => socket.destroy());
     socket.on('error', () => undefined);
     socket.resume();
     const closed = new Promise((resolve) => socket.once('close', resolve));

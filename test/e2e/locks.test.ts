@@ -4,18 +4,18 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { patienceMs, until } from '../waiting.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import {
   commandPath,
-  endAll,
+  cleanUpAll,
   pressCtrlC,
   runCommand,
   startCluster,
   startCommand,
   startProgram,
-  temporaryFolder,
+  temporaryDirectory,
   untilGone,
-  untilSays,
+  untilPrints,
   type CommandResult,
   type RunningCommand,
   type TestCluster,
@@ -26,10 +26,10 @@ let shared: TestCluster;
 beforeAll(async () => {
   shared = await startCluster();
 });
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** No stall that a test survives can expire a lease of this length. */
-const ttlMs = 2 * patienceMs;
+const ttlMs = 2 * waitTimeoutMs;
 const withLongTtl = ([verb = '', ...rest]: readonly string[]): string[] =>
   ['lock', 'elect'].includes(verb) ? [verb, '--ttl', `${ttlMs}ms`, ...rest] : [verb, ...rest];
 
@@ -43,7 +43,7 @@ const inShell = (script: string): string[] => ['--', 'sh', '-c', script];
 const program = `"${process.execPath}" "${commandPath}"`;
 
 /** Revokes the lease of a lock, as if its holder had stopped renewing it. */
-async function takeAway(name: string): Promise<void> {
+async function revokeLock(name: string): Promise<void> {
   const [holder] = await shared.client.range({ prefix: `${name}/` }).all();
   await shared.client.revokeLease(holder?.leaseId ?? 0);
 }
@@ -54,7 +54,7 @@ interface ShiftableCommand extends RunningCommand {
 }
 
 function startShiftable(...parts: readonly string[]): ShiftableCommand {
-  const file = join(temporaryFolder(), 'shift');
+  const file = join(temporaryDirectory(), 'shift');
   let shiftMs = 0;
   const skip = (timeMs: number): void => writeFileSync(file, `${(shiftMs += timeMs)}`);
   skip(0);
@@ -65,8 +65,8 @@ function startShiftable(...parts: readonly string[]): ShiftableCommand {
 }
 
 /** Revokes the holder's lease and makes its renewal due, at which it notices the loss. */
-async function takeAwayFrom(holder: ShiftableCommand, name: string): Promise<void> {
-  await takeAway(name);
+async function revokeLockOf(holder: ShiftableCommand, name: string): Promise<void> {
+  await revokeLock(name);
   holder.skip(ttlMs / 3);
 }
 
@@ -107,8 +107,8 @@ describe('lock', () => {
       [patient, ['--json']],
     ] as const) {
       const lock = startShiftable('lock', 'lost', ...json, ...inShell(script));
-      await untilSays(lock, /\d+ \d+\n/);
-      await takeAwayFrom(lock, 'lost');
+      await untilPrints(lock, /\d+ \d+\n/);
+      await revokeLockOf(lock, 'lost');
       const { code, stderr } = await (script === patient ? skipUntilExit(lock) : lock.result);
       const message = 'the lock lost was lost';
       const error = { error: { code: 'LOCK_LOST', message, exitCode: 8 } };
@@ -126,10 +126,10 @@ describe('lock', () => {
       environment: shared.environment,
       keepsInput: true,
     });
-    await untilSays(lock, /ready/);
-    await takeAway('late');
+    await untilPrints(lock, /ready/);
+    await revokeLock('late');
     lock.child.stdin?.write('\n');
-    await untilSays(lock, /ended/);
+    await untilPrints(lock, /ended/);
     expect(lock.stdout()).toContain('ended 4');
     expect(lock.stderr()).toContain('GUARD_FAILED');
     expect((await shared.client.get('state'))?.text()).toBe('theirs');
@@ -140,12 +140,12 @@ describe('lock', () => {
   test('forwards signals and exits with the status of its command', async () => {
     const script = `trap 'echo told; exit 5' TERM; echo ready; while :; do sleep 0.1; done`;
     const told = start('lock', 'told', ...inShell(script));
-    await untilSays(told, /ready/);
+    await untilPrints(told, /ready/);
     told.child.kill('SIGTERM');
     expect(await told.result).toMatchObject({ code: 5, stdout: 'ready\ntold\n' });
 
     const holding = start('lock', 'told');
-    await untilSays(holding, /told/);
+    await untilPrints(holding, /told/);
     const waiting = start('lock', 'told', '--', 'true');
     await until(async () => (await shared.client.count({ prefix: 'told/' })) === 2, 'two in line');
     for (const { child, result } of [waiting, holding]) {
@@ -154,7 +154,7 @@ describe('lock', () => {
     }
 
     const interrupted = start('lock', 'told', '--json', ...inShell('echo ready; exec sleep 900'));
-    await untilSays(interrupted, /ready/);
+    await untilPrints(interrupted, /ready/);
     pressCtrlC(interrupted);
     const { code, stderr } = await interrupted.result;
     expect(code).toBe(130);
@@ -163,7 +163,7 @@ describe('lock', () => {
 
   test('without a command holds the lock until Ctrl-C; a contender that does not wait exits with 6', async () => {
     const lock = start('lock', 'held');
-    await untilSays(lock, /^held\/[0-9a-f]+@\d+\n/);
+    await untilPrints(lock, /^held\/[0-9a-f]+@\d+\n/);
     const guard = lock.stdout().trim();
     expect((await kvorum('put', 'guarded', '1', '--guard', guard)).code).toBe(0);
     const busy = await kvorum('lock', 'held', '--wait', '0', ...inShell('echo never'));
@@ -173,7 +173,7 @@ describe('lock', () => {
     await until(async () => (await shared.client.count({ prefix: 'held/' })) === 2, 'another one in line');
     pressCtrlC(lock);
     expect(await lock.result).toMatchObject({ code: 130, stderr: '' });
-    await untilSays(waiting, /\}\n/);
+    await untilPrints(waiting, /\}\n/);
     const { name, key, token } = JSON.parse(waiting.stdout()) as Record<string, unknown>;
     expect([name, key]).toEqual(['held', expect.stringMatching(/^held\/[0-9a-f]+$/)]);
     expect(token).toBeGreaterThan(Number(guard.split('@')[1]));
@@ -198,7 +198,7 @@ describe('lock', () => {
 
   test('leaves the wait queue on Ctrl-C; shared locks and semaphore permits are held concurrently', async () => {
     const holders = [start('lock', 'both', '--shared'), start('lock', 'both', '--shared')];
-    for (const holder of holders) await untilSays(holder, /@/);
+    for (const holder of holders) await untilPrints(holder, /@/);
     const waiting = start('lock', 'both');
     await until(async () => (await shared.client.count({ prefix: 'both/' })) === 3, 'one who waits');
     pressCtrlC(waiting);
@@ -206,7 +206,7 @@ describe('lock', () => {
     expect(await shared.client.count({ prefix: 'both/' })).toBe(2);
     for (const holder of holders) pressCtrlC(holder);
     const places = [start('lock', 'two', '--places', '2'), start('lock', 'two', '--places', '2')];
-    for (const place of places) await untilSays(place, /@/);
+    for (const place of places) await untilPrints(place, /@/);
     expect((await kvorum('lock', 'two', '--places', '2', '--wait', '0')).code).toBe(6);
     for (const place of places) pressCtrlC(place);
     await Promise.all([...holders, ...places].map(({ result }) => result));
@@ -216,17 +216,17 @@ describe('lock', () => {
 describe('elect', () => {
   test('runs its command in each term until the command exits; observers see the leader', async () => {
     const observer = start('elect', 'boss', '--observe');
-    await untilSays(observer, /^0\t\\none\n/);
+    await untilPrints(observer, /^0\t\\none\n/);
     const script = 'echo "term $KVORUM_LOCK_TOKEN"; read -r line; exit 3';
     const candidate = startShiftable('elect', 'boss', '--value', 'a:1', ...inShell(script));
-    await untilSays(candidate, /term \d+\n/);
-    await takeAwayFrom(candidate, 'boss');
-    await untilSays(candidate, /term \d+\nterm \d+\n/);
+    await untilPrints(candidate, /term \d+\n/);
+    await revokeLockOf(candidate, 'boss');
+    await untilPrints(candidate, /term \d+\nterm \d+\n/);
     candidate.child.stdin?.write('\n');
     const { code, stdout, stderr } = await candidate.result;
     expect({ code, stderr }).toEqual({ code: 3, stderr: 'lost the leadership of boss; campaigning again\n' });
     const [first, second] = numbersIn(stdout);
-    await untilSays(
+    await untilPrints(
       observer,
       new RegExp(`${first}\\ta:1\\n0\\t\\\\none\\n${second}\\ta:1\\n0\\t\\\\none\\n$`),
     );
@@ -237,10 +237,10 @@ describe('elect', () => {
   test('does not campaign again after SIGTERM, even if its command outlasts the term', async () => {
     const script = `trap 'echo told' TERM; echo begun; for turn in 1 2; do sleep 900 & wait; done`;
     const candidate = startShiftable('elect', 'ending', ...inShell(script));
-    await untilSays(candidate, /begun\n/);
+    await untilPrints(candidate, /begun\n/);
     candidate.child.kill('SIGTERM');
-    await untilSays(candidate, /told\n/);
-    await takeAwayFrom(candidate, 'ending');
+    await untilPrints(candidate, /told\n/);
+    await revokeLockOf(candidate, 'ending');
     const isDecided = (): boolean => {
       candidate.skip(ttlMs / 100);
       return candidate.child.exitCode !== null || /begun.*begun/s.test(candidate.stdout());
@@ -252,14 +252,14 @@ describe('elect', () => {
 
   test('without a command it leads until Ctrl-C; --json', async () => {
     const leader = start('elect', 'json', '--json', '--value', 'me');
-    await untilSays(leader, /\}\n/);
+    await untilPrints(leader, /\}\n/);
     const { token, key } = JSON.parse(leader.stdout()) as { token: number; key: string };
     const observer = start('elect', 'json', '--observe', '--json');
-    await untilSays(observer, /\}\n/);
+    await untilPrints(observer, /\}\n/);
     expect(JSON.parse(observer.stdout())).toMatchObject({ token, entry: { key, value: 'me' } });
     pressCtrlC(leader);
     expect((await leader.result).code).toBe(130);
-    await untilSays(observer, /\{"token":0,"entry":null\}\n/);
+    await untilPrints(observer, /\{"token":0,"entry":null\}\n/);
     pressCtrlC(observer);
     await observer.result;
   });
@@ -274,7 +274,7 @@ describe('lease', () => {
     const kept = await kvorum('lease', 'keep', id, '--once', '--json');
     expect(JSON.parse(kept.stdout)).toEqual({ id: Number(id), ttlMs: 1_000_000 });
     const keeper = start('lease', 'keep', id);
-    await untilSays(keeper, /lives for another 1000s\n/);
+    await untilPrints(keeper, /lives for another 1000s\n/);
     pressCtrlC(keeper);
     expect(await keeper.result).toMatchObject({ code: 130, stderr: '' });
     expect((await kvorum('lease', 'revoke', id)).stdout).toBe('deleted 1\n');
@@ -302,8 +302,8 @@ test.each([
   ['--observe cannot be used with', 'elect a --observe --value b'],
   ['It must be a whole number', 'lease keep x'],
   ["unknown command 'lend'", 'lease lend'],
-])('invalid input: %s', async (words, line) => {
+])('invalid input: %s', async (args, line) => {
   const { code, stdout, stderr } = await kvorum(...line.split(' '));
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
-  expect(stderr).toContain(words);
+  expect(stderr).toContain(args);
 });

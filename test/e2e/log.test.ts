@@ -20,14 +20,14 @@ import { until } from '../waiting.js';
 import {
   commandPath,
   connectTo,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 interface OneNode {
   readonly flags: readonly string[];
@@ -35,12 +35,12 @@ interface OneNode {
   readonly endpoint: string;
 }
 
-async function oneNode(folder: string): Promise<OneNode> {
+async function oneNode(directory: string): Promise<OneNode> {
   const [port] = await freePorts(1);
   const endpoint = `127.0.0.1:${port}`;
-  const file = join(folder, 'cluster.json');
+  const file = join(directory, 'cluster.json');
   writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: endpoint }] }));
-  const data = join(folder, 'n1');
+  const data = join(directory, 'n1');
   const flags = ['start', '--cluster', file, '--node', 'n1', '--data-dir', data, '--log-level', 'debug'];
   return { flags, data, endpoint };
 }
@@ -51,12 +51,12 @@ interface FullPipe {
   read(): string;
 }
 
-function fullPipe(folder: string): FullPipe {
-  const path = join(folder, 'pipe');
+function fullPipe(directory: string): FullPipe {
+  const path = join(directory, 'pipe');
   execFileSync('mkfifo', [path]);
   const readEnd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   const filler = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
-  onEnd(() => closeSync(readEnd));
+  onCleanup(() => closeSync(readEnd));
   const page = Buffer.alloc(4_096, '.');
   const isFull = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'EAGAIN';
   for (let fills = true; fills;) {
@@ -86,7 +86,7 @@ function startUnread(node: OneNode, stderr: number | 'pipe'): ChildProcess {
   const child = spawn(process.execPath, [commandPath, ...node.flags], {
     stdio: ['ignore', 'ignore', stderr],
   });
-  onEnd(() => child.kill('SIGKILL'));
+  onCleanup(() => child.kill('SIGKILL'));
   return child;
 }
 
@@ -96,9 +96,9 @@ const hasEnded = ({ exitCode, signalCode }: ChildProcess): boolean =>
 test.skipIf(process.platform === 'win32')(
   'a node serves and exits while its log is a full, unread pipe',
   async () => {
-    const folder = temporaryFolder();
-    const node = await oneNode(folder);
-    const pipe = fullPipe(folder);
+    const directory = temporaryDirectory();
+    const node = await oneNode(directory);
+    const pipe = fullPipe(directory);
     const child = startUnread(node, pipe.writeEnd);
     closeSync(pipe.writeEnd);
     const client = await connectTo([node.endpoint]);
@@ -121,9 +121,9 @@ test.skipIf(process.platform === 'win32')(
 test.skipIf(process.platform === 'win32')(
   'a node exits even if its last log lines cannot be written',
   async () => {
-    const folder = temporaryFolder();
-    const node = await oneNode(folder);
-    const pipe = fullPipe(folder);
+    const directory = temporaryDirectory();
+    const node = await oneNode(directory);
+    const pipe = fullPipe(directory);
     const child = startUnread(node, pipe.writeEnd);
     closeSync(pipe.writeEnd);
     const client = await connectTo([node.endpoint]);
@@ -136,10 +136,10 @@ test.skipIf(process.platform === 'win32')(
 );
 
 test('a late reader of the log still sees why the node exited', async () => {
-  const folder = temporaryFolder();
-  const node = await oneNode(folder);
+  const directory = temporaryDirectory();
+  const node = await oneNode(directory);
   const first = startCommand(node.flags);
-  await untilSays(first, /this node is the leader/);
+  await untilPrints(first, /this node is the leader/);
   const client = await connectTo([node.endpoint]);
   for (let i = 0; i < 10; i++) await client.put(`k/${i}`, 'v'.repeat(10_000));
   first.child.kill('SIGTERM');
@@ -150,7 +150,7 @@ test('a late reader of the log still sees why the node exited', async () => {
   const bytes = readFileSync(path);
   bytes[50_000] = (bytes[50_000] ?? 0) ^ 1;
   writeFileSync(path, bytes);
-  const pipe = fullPipe(folder);
+  const pipe = fullPipe(directory);
   const child = startUnread(node, pipe.writeEnd);
   closeSync(pipe.writeEnd);
   let text = '';
@@ -165,9 +165,9 @@ test('a late reader of the log still sees why the node exited', async () => {
 });
 
 test('unauthenticated connections do not flood the log', async () => {
-  const node = await oneNode(temporaryFolder());
+  const node = await oneNode(temporaryDirectory());
   const command = startCommand([...node.flags, '--log-level', 'info']);
-  await untilSays(command, /this node is the leader/);
+  await untilPrints(command, /this node is the leader/);
   const before = command.stderr().length;
   const startedAt = performance.now();
   const junk = [
@@ -178,7 +178,9 @@ test('unauthenticated connections do not flood the log', async () => {
   ];
   const rounds = 40;
   for (let round = 0; round < rounds; round++) {
-    const links = Array.from({ length: 25 }, (_, i) => strange(node.endpoint, round % 2 === 0, junk[i % 4]));
+    const links = Array.from({ length: 25 }, (_, i) =>
+      sendGarbage(node.endpoint, round % 2 === 0, junk[i % 4]),
+    );
     await Promise.all(links);
   }
   const client = await connectTo([node.endpoint]);
@@ -200,7 +202,7 @@ test('unauthenticated connections do not flood the log', async () => {
 });
 
 /** Sends data that is valid from neither a member nor a client, and waits for the connection to close. */
-function strange(endpoint: string, asPeer: boolean, junk: Buffer | undefined): Promise<void> {
+function sendGarbage(endpoint: string, asPeer: boolean, junk: Buffer | undefined): Promise<void> {
   return new Promise((resolve) => {
     const socket = new WebSocket(`ws://${endpoint}/${asPeer ? 'raft' : 'client'}`);
     socket.on('open', () => socket.send(junk ?? ''));

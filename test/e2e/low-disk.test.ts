@@ -10,9 +10,9 @@ import { KvorumError } from '../../src/client/index.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer } from '../../src/server/server.js';
 import { until } from '../waiting.js';
-import { connectTo, endAll, onEnd, temporaryFolder } from './processes.js';
+import { connectTo, cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 function tableBytes(directory: string): number {
   const tables = readdirSync(directory).filter((name) => name.endsWith('.ldb'));
@@ -24,7 +24,7 @@ function tableBytes(directory: string): number {
 
 test('NO_SPACE clears after a delete and a compaction that free only a few megabytes', async () => {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
-  const dataDirectory = temporaryFolder();
+  const dataDirectory = temporaryDirectory();
   const history = join(dataDirectory, 'db', 'history');
   // With these segments the disk is low below 4 MiB, and refuses deletes too below 2 MiB.
   const settings = { wal: { segmentBytes: mebibyte }, store: { groupIntervalMs: 20 } };
@@ -35,7 +35,7 @@ test('NO_SPACE clears after a delete and a compaction that free only a few megab
       freeBytes: (done) => void setImmediate(() => done(undefined, freeBytes())),
     });
   const server = await startServer({ nodeId: 'n1', cluster, dataDirectory, wrapDisk, logLevel: 'silent' });
-  onEnd(() => server.stop());
+  onCleanup(() => server.stop());
   const client = await connectTo([address]);
   for (let file = 0; file < 12; file++) await client.put(`files/${file}`, new Uint8Array(mebibyte / 2));
   await until(() => tableBytes(history) > 3 * mebibyte, 'the first table of history');

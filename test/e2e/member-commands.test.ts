@@ -4,9 +4,9 @@
 import { afterEach, expect, test } from 'vitest';
 import { until } from '../waiting.js';
 import { ChangingCluster } from './changing-cluster.js';
-import { connectTo, endAll } from './processes.js';
+import { connectTo, cleanUpAll } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 test('a join is corrected, and commands act on the current instance or say that they did nothing', async () => {
   const cluster = await ChangingCluster.begin(3);

@@ -4,21 +4,21 @@
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
-import { authorityOf, issued } from '../certificates/helpers.js';
+import { caOf, issued } from '../certificates/helpers.js';
 import { TinyServer } from '../client/tiny-server.js';
 import { aWhile, until } from '../waiting.js';
 import { ChangingCluster, untilVoters } from './changing-cluster.js';
 import {
   agreedStatus,
   connectTo,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
-  temporaryFolder,
+  temporaryDirectory,
   untilGone,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 const counters = 3;
 
@@ -113,11 +113,11 @@ test('a cluster survives growth, replacement of every node, loss of a minority, 
   await untilVoters(client, names);
 
   const lost = ['m2', 'm4'].map((name) => cluster.seats.get(name));
-  for (const seat of lost) await cluster.lose(seat?.name ?? '');
+  for (const runningNode of lost) await cluster.lose(runningNode?.name ?? '');
   await allWrite();
   await Promise.all(
-    lost.map(async (seat) => {
-      const { name = '', address } = seat ?? {};
+    lost.map(async (runningNode) => {
+      const { name = '', address } = runningNode ?? {};
       await cluster.join(name, ['--replace', name], address);
     }),
   );
@@ -152,30 +152,29 @@ test('a cluster survives growth, replacement of every node, loss of a minority, 
 });
 
 /** A node whose certificates come from one CA tries to join a cluster that uses another. */
-async function expectOtherAuthorityRefused(cluster: ChangingCluster, address: string): Promise<void> {
-  const server = await new TinyServer(0, { ...issued(authorityOf(), 'node/n1'), requestCert: true }).start();
-  onEnd(() => server.stop());
-  const [authority, folder] = [authorityOf(), temporaryFolder()];
+async function expectOtherCaRejected(cluster: ChangingCluster, address: string): Promise<void> {
+  const server = await new TinyServer(0, { ...issued(caOf(), 'node/n1'), requestCert: true }).start();
+  onCleanup(() => server.stop());
+  const [authority, directory] = [caOf(), temporaryDirectory()];
   const [node, user] = [issued(authority, 'node/n4'), issued(authority, 'user/admin')];
-  const file = JSON.stringify({ name: 'shop', tls: { folder }, members: [{ id: 'n4', address }] });
+  const file = JSON.stringify({ name: 'shop', tls: { folder: directory }, members: [{ id: 'n4', address }] });
   const files = { 'ca.crt': node.ca, 'node-n4.crt': node.cert, 'node-n4.key': node.key, 'n4.json': file };
-  for (const [name, text] of Object.entries(files)) writeFileSync(`${folder}/${name}`, text, { mode: 0o600 });
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(`${directory}/${name}`, text, { mode: 0o600 });
   const flags = cluster.joinFlags('n4', address, [
     '--join',
     server.endpoint,
     '--cluster',
-    `${folder}/n4.json`,
+    `${directory}/n4.json`,
   ]);
   const environment = { KVORUM_CA: user.ca, KVORUM_CERT: user.cert, KVORUM_CERT_KEY: user.key };
-  const { code, stderr } = await runCommand(['start', '--data-dir', `${folder}/n4`, ...flags], {
+  const { code, stderr } = await runCommand(['start', '--data-dir', `${directory}/n4`, ...flags], {
     environment,
   });
   expect(code, stderr).not.toBe(0);
   // The error must not be the generic one for an expired timeout.
   expect(stderr).toContain('no endpoint is a node that this client trusts');
-  expect(stderr).toMatch(
-    /its CA is not trusted here; certificate: .*node n1, issued by/,
-  );
+  expect(stderr).toMatch(/its CA is not trusted here; certificate: .*node n1, issued by/);
 }
 
 test('an invalid change is rejected with advice and has no effect', async () => {
@@ -190,11 +189,11 @@ test('an invalid change is rejected with advice and has no effect', async () => 
   await untilVoters(client, ['n1', 'n2', 'n3']);
 
   const refused = async (
-    folder: string,
+    directory: string,
     flags: readonly string[],
     environment: Record<string, string> = {},
   ): Promise<string> => {
-    const parts = ['start', '--data-dir', cluster.folderOf(folder), ...flags];
+    const parts = ['start', '--data-dir', cluster.directoryOf(directory), ...flags];
     const { code, stderr } = await runCommand(parts, { environment });
     expect(code, stderr).not.toBe(0);
     return stderr;
@@ -213,14 +212,14 @@ test('an invalid change is rejected with advice and has no effect', async () => 
     ['whom', 'there is no member n9', join('n4', isFree, ['--replace', 'n9'])],
   ];
   await Promise.all([
-    ...cases.map(async ([folder, words, flags]) => expect(await refused(folder, flags)).toContain(words)),
-    expectOtherAuthorityRefused(cluster, isFree),
+    ...cases.map(async ([directory, args, flags]) => expect(await refused(directory, flags)).toContain(args)),
+    expectOtherCaRejected(cluster, isFree),
   ]);
   // No other member could connect to this node.
   const plain = await refused('plain', join('n4', isFree), { KVORUM_CA: 'ca.crt' });
   expect(plain).toContain('give it a cluster file with `name` and `tls`');
   // No node would respond.
-  const file = cluster.folderOf('secure.json');
+  const file = cluster.directoryOf('secure.json');
   writeFileSync(file, JSON.stringify({ name: 'shop', tls: {}, members: [{ id: 'n4', address: isFree }] }));
   const unproved = await refused('unproved', join('n4', isFree, ['--cluster', file]));
   expect(unproved).toContain('also give a user certificate (KVORUM_CA');

@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
 import { until } from '../waiting.js';
-import { blocksOf, root } from './pages.js';
+import { blocksOf, root } from './doc-examples.js';
 import {
-  endAll,
+  cleanUpAll,
   runCommand,
   startCluster,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type TestCluster,
 } from './processes.js';
 
@@ -26,7 +26,7 @@ beforeAll(async () => {
   [source, target] = [await startCluster(), await startCluster()];
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 async function stateOf(client: Kvorum, prefix: string): Promise<string[]> {
   return (await client.range({ prefix }).all()).map((entry) => `${entry.keyText} ${entry.text()}`);
@@ -42,7 +42,7 @@ test('the commands of docs/operations.md mirror a cluster and switch over', asyn
   for (let i = 0; i < 20; i++) await client.put(`users/${i}`, String(i));
 
   const running = startCommand([...mirror, '--json'], { environment });
-  await untilSays(running, /"phase":"following".*"state":"live"/);
+  await untilPrints(running, /"phase":"following".*"state":"live"/);
   const { revision } = await client.batch([{ put: 'users/new', value: '1' }, { delete: 'users/1' }]);
   const record = await until(async () => {
     const { stdout } = await runCommand(look, { environment });
@@ -62,14 +62,14 @@ test('the commands of docs/operations.md mirror a cluster and switch over', asyn
 });
 
 test('a mirror killed under write load resumes from its position, with clusters given by name', async () => {
-  const folder = temporaryFolder();
-  mkdirSync(join(folder, 'kvorum'));
+  const directory = temporaryDirectory();
+  mkdirSync(join(directory, 'kvorum'));
   const clusters = {
     old: { endpoints: source.cluster.endpoints },
     new: { endpoints: target.cluster.endpoints },
   };
-  writeFileSync(join(folder, 'kvorum/clusters.json'), JSON.stringify(clusters), { mode: 0o600 });
-  const environment = { XDG_CONFIG_HOME: folder };
+  writeFileSync(join(directory, 'kvorum/clusters.json'), JSON.stringify(clusters), { mode: 0o600 });
+  const environment = { XDG_CONFIG_HOME: directory };
   const command = ['mirror', '--cluster-name', 'old', '--to', 'new', '--prefix', 'k/'];
 
   let isOver = false;
@@ -85,7 +85,7 @@ test('a mirror killed under write load resumes from its position, with clusters 
   })();
   for (let round = 0; round < 4; round++) {
     const running = startCommand([...command, '--json'], { environment });
-    await untilSays(running, /"phase":"following"/);
+    await untilPrints(running, /"phase":"following"/);
     running.child.kill('SIGKILL');
     await running.result;
   }

@@ -6,29 +6,29 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { untilVoters } from './changing-cluster.js';
-import { blocksOf, root } from './pages.js';
+import { blocksOf, root } from './doc-examples.js';
 import {
   connectTo,
-  endAll,
+  cleanUpAll,
   runCommand,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type RunningCommand,
 } from './processes.js';
 
 const page = readFileSync(join(root, 'docs/operations.md'), 'utf8');
 const section = /^## Members come and go$([^]*?)^## /m.exec(page)?.[1] ?? '';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 test('the commands of docs/operations.md replace, grow, shrink, move and restart', async () => {
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n2b'];
   const ports = await freePorts(names.length);
   const addressOf = new Map(names.map((name, index) => [name, `127.0.0.1:${ports[index]}`]));
   const endpoints = [...addressOf.values()];
-  const file = join(folder, 'cluster.json');
+  const file = join(directory, 'cluster.json');
   const members = ['n1', 'n2', 'n3'].map((id) => ({ id, address: addressOf.get(id) }));
   writeFileSync(file, JSON.stringify({ members }));
 
@@ -38,7 +38,10 @@ test('the commands of docs/operations.md replace, grow, shrink, move and restart
     return (await nodes.get(name)?.result)?.stderr;
   };
   for (const { id } of members) {
-    nodes.set(id, startCommand(['start', '--cluster', file, '--node', id, '--data-dir', join(folder, id)]));
+    nodes.set(
+      id,
+      startCommand(['start', '--cluster', file, '--node', id, '--data-dir', join(directory, id)]),
+    );
   }
   const client = await connectTo(endpoints);
   await client.put('before', 'all');
@@ -62,23 +65,23 @@ test('the commands of docs/operations.md replace, grow, shrink, move and restart
   let token = '';
   const environment = { KVORUM_ENDPOINTS: endpoints.join() };
   for (const line of blocksOf(section, 'sh').flatMap((block) => block.trim().split('\n'))) {
-    const words = line
+    const args = line
       .replace('TOKEN', token)
-      .replace('/var/lib/kvorum', folder)
+      .replace('/var/lib/kvorum', directory)
       .replace(/(\w+)\.example:7401/g, (_, name: string) => addressOf.get(name) ?? '')
       .split(' ');
-    expect(words.slice(0, 2)).toEqual(['npx', 'kvorum']);
+    expect(args.slice(0, 2)).toEqual(['npx', 'kvorum']);
     const [name = ''] = /(?<=\/|remove |move )n\d/.exec(line) ?? [];
-    const isStart = words.at(-1) === '&';
-    const what = isStart ? 'start' : (words[3] ?? '');
+    const isStart = args.at(-1) === '&';
+    const what = isStart ? 'start' : (args[3] ?? '');
     const step = around[`${what} ${name}${nodes.has(name) && name === 'n4' ? ' again' : ''}`];
     await step?.before?.();
     if (isStart) {
-      const node = startCommand(words.slice(2, -1));
+      const node = startCommand(args.slice(2, -1));
       nodes.set(name, node);
-      await untilSays(node, /listens on/);
+      await untilPrints(node, /listens on/);
     } else {
-      const { code, stdout, stderr } = await runCommand(words.slice(2), { environment });
+      const { code, stdout, stderr } = await runCommand(args.slice(2), { environment });
       expect(code, `${line}\n${stderr}`).toBe(0);
       if (what === 'token') token = stdout.trim();
     }

@@ -4,12 +4,12 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { blocksOf, root } from './pages.js';
+import { blocksOf, root } from './doc-examples.js';
 import {
-  endAll,
+  cleanUpAll,
   runCommand,
   startCluster,
-  temporaryFolder,
+  temporaryDirectory,
   type CommandOptions,
   type CommandResult,
   type TestCluster,
@@ -22,7 +22,7 @@ beforeAll(async () => {
   shared = await startCluster();
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   return runCommand(parts, { ...options, environment: shared.environment });
@@ -37,7 +37,7 @@ function commandsOf(heading: string): string[][] {
 }
 
 describe('an export', () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const read = async (key: string): Promise<string | undefined> => (await shared.client.get(key))?.text();
 
   test('restores text and bytes, and skips keys that were already imported', async () => {
@@ -113,7 +113,7 @@ describe('an export', () => {
 });
 
 test('the commands of docs/operations.md work as documented', async () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   await shared.client.put('users/42', 'Ada');
   for (const heading of ['Make a backup', 'Check a backup', 'Export and import']) {
     for (const parts of commandsOf(heading)) {

@@ -42,28 +42,28 @@ const manifest = readJson(join(root, 'package.json')) as Manifest;
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 const pages = [...new Set([...readme.matchAll(/\]\((docs\/[\w-]+\.md)\)/g)].map(([, path]) => path ?? ''))];
 
-const folder = mkdtempSync(join(tmpdir(), 'kvorum-package-'));
-const tarballPath = join(folder, `kvorum-${manifest.version}.tgz`);
-const installed = join(folder, 'node_modules', 'kvorum');
+const directory = mkdtempSync(join(tmpdir(), 'kvorum-package-'));
+const tarballPath = join(directory, `kvorum-${manifest.version}.tgz`);
+const installed = join(directory, 'node_modules', 'kvorum');
 let tarball: Uint8Array<ArrayBuffer>;
 
 beforeAll(async () => {
   // Skip the build script: rebuilding would change `dist` under tests that run concurrently.
-  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
+  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory], { cwd: root });
   tarball = new Uint8Array(readFileSync(tarballPath));
   mkdirSync(installed, { recursive: true });
   await run('tar', ['xzf', tarballPath, '--strip-components=1', '-C', installed]);
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n');
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }\n');
   // Install as npm does without optional dependencies, using the versions in the lock file.
   const { packages } = readJson(join(root, 'package-lock.json')) as Lock;
   for (const [path, { dev, optional }] of Object.entries(packages)) {
     if (!/^node_modules\/(@[^/]+\/)?[^/]+$/.test(path) || dev === true || optional === true) continue;
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    symlinkSync(join(root, path), join(folder, path));
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    symlinkSync(join(root, path), join(directory, path));
   }
 });
 
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Every file in the package directory, recursively. */
 function filesOf(path: string): string[] {
@@ -101,7 +101,7 @@ function packagesLoadedBy(entry: string): string[] {
 const nameOf = (specifier: string): string => /^(@[^/]+\/)?[^/]+/.exec(specifier)?.[0] ?? specifier;
 
 async function runInProject(code: string): Promise<string> {
-  const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', code], { cwd: folder });
+  const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', code], { cwd: directory });
   return stdout.trim();
 }
 
@@ -168,8 +168,8 @@ describe('an installed package', () => {
 
   test("loads no server code for `import 'kvorum'`", async () => {
     // A module hook records what Node really loads.
-    const hooks = join(folder, 'record-modules.mjs');
-    const record = join(folder, 'modules.txt');
+    const hooks = join(directory, 'record-modules.mjs');
+    const record = join(directory, 'modules.txt');
     writeFileSync(
       hooks,
       `import { appendFileSync } from 'node:fs';

@@ -2,12 +2,12 @@
 // process acquires the lock, and the first holder's writes after it resumes have no effect.
 
 import { afterEach, expect, test } from 'vitest';
-import { aWhile, patienceMs, until } from '../waiting.js';
+import { aWhile, waitTimeoutMs, until } from '../waiting.js';
 import {
-  endAll,
+  cleanUpAll,
   startCluster,
   startProgram,
-  untilSays,
+  untilPrints,
   type RunningCommand,
   type TestCluster,
 } from './processes.js';
@@ -16,7 +16,7 @@ const program = new URL('./holder.js', import.meta.url).pathname;
 const suspendedClock = new URL('./suspended-clock.js', import.meta.url).href;
 const ttlMs = 4_000;
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 function startHolder(
   { cluster }: TestCluster,
@@ -25,13 +25,13 @@ function startHolder(
   flags: readonly string[] = [],
 ): RunningCommand {
   // Only the first holder's lease is meant to expire.
-  const leaseMs = value === 'first' ? ttlMs : 2 * patienceMs;
-  const words = [...flags, program, `locks/${key}`, String(leaseMs), key, value, ...cluster.endpoints];
-  return startProgram(process.execPath, words, { keepsInput: true });
+  const leaseMs = value === 'first' ? ttlMs : 2 * waitTimeoutMs;
+  const args = [...flags, program, `locks/${key}`, String(leaseMs), key, value, ...cluster.endpoints];
+  return startProgram(process.execPath, args, { keepsInput: true });
 }
 
 async function tokenOf(holder: RunningCommand): Promise<number> {
-  await untilSays(holder, /held \d+\n/);
+  await untilPrints(holder, /held \d+\n/);
   return Number(/held (\d+)/.exec(holder.stdout())?.[1]);
 }
 
@@ -76,8 +76,8 @@ async function overtake(
   await aWhile(Math.max(0, stoppedAtMs + 3 * ttlMs - performance.now()));
 
   first.child.kill('SIGCONT');
-  await untilSays(first, /refused/);
-  await untilSays(first, /aborted: .*\n/);
+  await untilPrints(first, /refused/);
+  await untilPrints(first, /aborted: .*\n/);
   const changes = await client.history(key, { limit: 10_000 });
   const values = changes.map(({ entry }) => entry?.text());
   expect(values[0]).toBe('second');
@@ -96,6 +96,6 @@ test('a holder suspended for three times its TTL cannot write any more', async (
   // The holder detected the loss by its own clock, before the cluster reported it.
   expect(stopped.stdout()).toMatch(/^held \d+\naborted: .* could not be renewed in time: .*\nrefused\n$/);
   // No timer is due when it resumes. It detects the loss by the wall clock when the next timer fires.
-  await untilSays(withClock, /time was left out/);
+  await untilPrints(withClock, /time was left out/);
   expect(withClock.stdout()).toMatch('could not be renewed in time');
 });

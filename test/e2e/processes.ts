@@ -14,7 +14,7 @@ import {
   type ConnectOptions,
   type KvorumClient,
 } from '../../src/client/index.js';
-import { InVain, patienceMs, until } from '../waiting.js';
+import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 
 export const commandPath = fileURLToPath(new URL('../../bin/kvorum.js', import.meta.url));
 
@@ -22,19 +22,19 @@ export const commandPath = fileURLToPath(new URL('../../bin/kvorum.js', import.m
 const cleanups: (() => unknown)[] = [];
 
 /** Cleans up everything that the tests of a file started. Call it from `afterEach` or `afterAll`. */
-export async function endAll(): Promise<void> {
+export async function cleanUpAll(): Promise<void> {
   while (cleanups.length > 0) await cleanups.pop()?.();
 }
 
-export function onEnd(cleanup: () => unknown): void {
+export function onCleanup(cleanup: () => unknown): void {
   cleanups.push(cleanup);
 }
 
 /** Creates an empty directory that is removed at cleanup. */
-export function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
-  onEnd(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 }));
-  return folder;
+export function temporaryDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
+  onCleanup(() => rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 }));
+  return directory;
 }
 
 export interface TestCluster {
@@ -50,21 +50,21 @@ export const steadyLeader = { raft: { electionTimeoutMsMin: 20_000, electionTime
 /** Starts a three-node cluster and waits until it serves. */
 export async function startCluster(config: Record<string, unknown> = {}): Promise<TestCluster> {
   const cluster = new LocalCluster({
-    directory: temporaryFolder(),
+    directory: temporaryDirectory(),
     ports: await freePorts(3),
     logLevel: 'error',
     config,
   });
-  onEnd(() => cluster.stopAll());
+  onCleanup(() => cluster.stopAll());
   cluster.startAll();
   const client = await connectTo(cluster.endpoints);
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
   return { cluster, client, environment: { KVORUM_ENDPOINTS: cluster.endpoints.join(',') } };
 }
 
 /** Waits until every node is running and has reached the leader's commit index. Returns that leader. */
-export function untilWhole(cluster: LocalCluster, client: KvorumClient): Promise<string> {
-  return waitUntilWhole(cluster, client, patienceMs);
+export function untilAllCaughtUp(cluster: LocalCluster, client: KvorumClient): Promise<string> {
+  return waitUntilWhole(cluster, client, waitTimeoutMs);
 }
 
 /** Connects a client that is closed at cleanup. Its calls use the standard test timeout. */
@@ -72,8 +72,8 @@ export async function connectTo(
   endpoints: readonly string[],
   tls?: ConnectOptions['tls'],
 ): Promise<KvorumClient> {
-  const client = await connect({ endpoints: [...endpoints], tls, lazy: true, timeoutMs: patienceMs });
-  onEnd(() => client.close());
+  const client = await connect({ endpoints: [...endpoints], tls, lazy: true, timeoutMs: waitTimeoutMs });
+  onCleanup(() => client.close());
   return client;
 }
 
@@ -137,7 +137,7 @@ export function startProgram(
 ): RunningCommand {
   const child = spawn(program, parts, {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: { ...process.env, KVORUM_TIMEOUT: `${patienceMs}ms`, ...options.environment },
+    env: { ...process.env, KVORUM_TIMEOUT: `${waitTimeoutMs}ms`, ...options.environment },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
     detached: options.ownGroup === true,
   });
@@ -147,7 +147,7 @@ export function startProgram(
   child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.stdin.on('error', () => undefined);
   if (options.keepsInput !== true) child.stdin.end(options.input);
-  onEnd(() => child.kill('SIGKILL'));
+  onCleanup(() => child.kill('SIGKILL'));
   const result = new Promise<CommandResult>((resolve) => {
     child.once('close', (code, signal) => resolve({ code, signal, stdout, stderr }));
   });
@@ -155,13 +155,13 @@ export function startProgram(
 }
 
 /** Waits until the command's output matches `pattern`. Fails if the command exits first. */
-export async function untilSays(command: RunningCommand, pattern: RegExp): Promise<void> {
+export async function untilPrints(command: RunningCommand, pattern: RegExp): Promise<void> {
   const said = (): string => command.stdout() + command.stderr();
   const look = (): boolean => {
     if (pattern.test(said())) return true;
     const { exitCode, signalCode } = command.child;
     if (exitCode === null && signalCode === null) return false;
-    throw new InVain(`ended with ${signalCode ?? exitCode} without saying ${pattern}: ${said()}`);
+    throw new AbortWait(`ended with ${signalCode ?? exitCode} without saying ${pattern}: ${said()}`);
   };
   await until(look, `a command to say ${pattern}`, said);
 }
@@ -183,7 +183,7 @@ export function runCommand(parts: readonly string[], options: CommandOptions = {
 }
 
 /** UNAVAILABLE and TIMEOUT. */
-const lateCodes: readonly (number | null)[] = [5, 6];
+const timeoutExitCodes: readonly (number | null)[] = [5, 6];
 
 /**
  * Repeats a point-in-time command, such as `status`, until it exits with 0 and `isWhole` holds. On a busy
@@ -197,7 +197,7 @@ export function runUntil(
   let last: CommandResult | undefined;
   const look = async (): Promise<CommandResult | undefined> => {
     last = await runCommand(parts, options);
-    if (last.code !== 0 && !lateCodes.includes(last.code)) throw new InVain(last.stderr);
+    if (last.code !== 0 && !timeoutExitCodes.includes(last.code)) throw new AbortWait(last.stderr);
     return last.code === 0 && isWhole(last) ? last : undefined;
   };
   return until(look, `kvorum ${parts.join(' ')}`, () => last);
@@ -207,7 +207,7 @@ export function runUntil(
  * Runs a command that is expected to fail at its short timeout. Repeats it if the timeout expired before any
  * node responded, which produces a different error on a busy machine.
  */
-export function runUntilHeard(
+export function runUntilNodeResponds(
   parts: readonly string[],
   options: CommandOptions = {},
 ): Promise<CommandResult> {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
 import { testFiles } from '../tiers.js';
-import { root } from './pages.js';
+import { root } from './doc-examples.js';
 
 const typeAssertion = /\bexpectTypeOf[(<]|^\s*\/\/ @ts-expect-error/m;
 

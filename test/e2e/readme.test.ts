@@ -4,13 +4,13 @@ import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
-import { blocksOf, problemsOf, root, withEndpoints } from './pages.js';
+import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
 import {
-  endAll,
+  cleanUpAll,
   runUntil,
   startCluster,
   startProgram,
-  temporaryFolder,
+  temporaryDirectory,
   type TestCluster,
 } from './processes.js';
 
@@ -27,7 +27,7 @@ beforeAll(async () => {
   shared = await startCluster();
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 describe('README', () => {
   test('is at most 300 lines', () => {
@@ -54,21 +54,21 @@ describe('README', () => {
   test('its client example and its testing example compile', () => {
     const examples = [...blocks('js'), ...blocksOf(page('testing'), 'ts')];
     expect(examples).toHaveLength(2);
-    expect(problemsOf(examples)).toEqual([]);
+    expect(compileErrorsOf(examples)).toEqual([]);
   });
 
   test('its packing instructions produce a package that works when installed', async () => {
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     // Skip the scripts, because these tests run on the existing build.
-    const words = ['pack', '--ignore-scripts', '--pack-destination', folder];
-    const packed = await startProgram('npm', words, { cwd: root }).result;
+    const args = ['pack', '--ignore-scripts', '--pack-destination', directory];
+    const packed = await startProgram('npm', args, { cwd: root }).result;
     expect(packed.code, packed.stderr).toBe(0);
     const [file = ''] = /kvorum-[\d.]+\.tgz/.exec(readme) ?? [];
-    const unpacked = await startProgram('tar', ['-xzf', join(folder, file), '-C', folder], {}).result;
+    const unpacked = await startProgram('tar', ['-xzf', join(directory, file), '-C', directory], {}).result;
     expect(unpacked.code, unpacked.stderr).toBe(0);
-    const installed = join(folder, 'node_modules/kvorum');
-    mkdirSync(join(folder, 'node_modules'));
-    renameSync(join(folder, 'package'), installed);
+    const installed = join(directory, 'node_modules/kvorum');
+    mkdirSync(join(directory, 'node_modules'));
+    renameSync(join(directory, 'package'), installed);
     symlinkSync(join(root, 'node_modules'), join(installed, 'node_modules'));
     const code = `
       import { connect } from 'kvorum';
@@ -78,12 +78,14 @@ describe('README', () => {
       await c.client().put('a', '1');
       console.log(typeof connect, typeof startServer, c.leader !== undefined);
     `;
-    const program = startProgram(process.execPath, ['--input-type=module', '--eval', code], { cwd: folder });
+    const program = startProgram(process.execPath, ['--input-type=module', '--eval', code], {
+      cwd: directory,
+    });
     const { stdout, stderr } = await program.result;
     expect(stderr).toBe('');
     expect(stdout).toBe('function function true\n');
     const command = await startProgram(process.execPath, [join(installed, 'bin/kvorum.js'), '--version'], {
-      cwd: folder,
+      cwd: directory,
     }).result;
     expect(command).toMatchObject({ code: 0, stderr: '' });
     expect(file).toBe(`kvorum-${command.stdout.trim()}.tgz`);
@@ -137,14 +139,14 @@ describe('README', () => {
     const line = lines.find((candidate) => candidate.startsWith('node bin/kvorum.js start')) ?? '';
     const example = readFileSync(join(root, 'cluster.example.json'), 'utf8');
     expect(JSON.parse(example)).toHaveProperty('members.2.address', '127.0.0.1:7403');
-    const folder = temporaryFolder();
+    const directory = temporaryDirectory();
     const parts = line
-      .replace('/var/lib/kvorum/n1', folder)
+      .replace('/var/lib/kvorum/n1', directory)
       .replace('cluster.example.json', shared.cluster.clusterFile);
-    const words = parts.split(' ').slice(1);
-    expect(words).toContain('--data-dir');
+    const args = parts.split(' ').slice(1);
+    expect(args).toContain('--data-dir');
     // The shared cluster uses that address, so the only error is the port being in use.
-    const { stderr } = await startProgram(process.execPath, words, { cwd: root }).result;
+    const { stderr } = await startProgram(process.execPath, args, { cwd: root }).result;
     expect(stderr).toMatch(/in use/);
   });
 

@@ -6,11 +6,11 @@ import { formatLevels } from '../../src/kv/format-level.js';
 import { buildOf, connectOf, releases } from '../upgrade/builds.js';
 import { MixedCluster } from '../upgrade/cluster.js';
 import { rollingUpgrade } from '../upgrade/rolling-upgrade.js';
-import { patienceMs } from '../waiting.js';
-import { root } from './pages.js';
-import { connectTo, endAll, onEnd } from './processes.js';
+import { waitTimeoutMs } from '../waiting.js';
+import { root } from './doc-examples.js';
+import { connectTo, cleanUpAll, onCleanup } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 test('a cluster of 13795380 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases.previous));
@@ -39,10 +39,10 @@ test('between a046669 and this version, a call fails with the side to upgrade', 
   });
 
   const oldConnect = await connectOf(oldBuild);
-  const options = { endpoints: newCluster.endpoints, timeoutMs: patienceMs };
+  const options = { endpoints: newCluster.endpoints, timeoutMs: waitTimeoutMs };
   await expect(oldConnect(options)).rejects.toMatchObject(refusal('upgrade the client'));
   const oldClient = await oldConnect({ ...options, lazy: true });
-  onEnd(() => oldClient.close());
+  onCleanup(() => oldClient.close());
   // The node closes such a connection after five seconds, so on a stalled machine the outcome may be unknown.
   await expect(oldClient.put('k', 'v')).rejects.toMatchObject({ code: 'PROTOCOL', retryable: false });
   await expect(oldClient.get('k')).rejects.toMatchObject({

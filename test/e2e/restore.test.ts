@@ -10,20 +10,20 @@ import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { header } from '../backup/samples.js';
 import { until } from '../waiting.js';
-import { blocksOf, root } from './pages.js';
+import { blocksOf, root } from './doc-examples.js';
 import {
   agreedStatus,
-  endAll,
+  cleanUpAll,
   runCommand,
   startCluster,
   startCommand,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandOptions,
   type RunningCommand,
 } from './processes.js';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** The commands of "Restore a backup", for the nodes of a test. */
 function startsOnPage(place: (part: string) => string): string[][] {
@@ -82,12 +82,12 @@ async function interrupt(start: readonly string[], cwd: string): Promise<void> {
 
 test('a cluster that lost all its machines is restored from a backup', async () => {
   const { cluster, client, environment } = await startCluster();
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   for (let i = 0; i < 50; i++) await client.put(`kept/${i}`, String(i));
   const lock = await client.lock('job');
   await client.put('leased', '1', { lease: await client.lease({ ttlMs: 60_000 }) });
   const watch = startCommand(['watch', '--prefix', 'load/', '--current'], { environment });
-  await untilSays(watch, /synced/);
+  await untilPrints(watch, /synced/);
   const loaded = await saveUnderLoad(client, { cwd, environment });
   await client.put('lost', '1');
   for (const { id } of cluster.nodes) await cluster.kill(id);
@@ -124,7 +124,7 @@ test('a cluster that lost all its machines is restored from a backup', async () 
   expect((await client.get('kept/7'))?.text()).toBe('7');
   for (const key of ['lost', 'leased', 'waiting']) expect(await client.get(key), key).toBeUndefined();
   expect((await client.range({ prefix: 'load/' }).all()).map(({ keyText }) => keyText)).toEqual(loaded);
-  await untilSays(watch, /resync\trestored[^]*synced/);
+  await untilPrints(watch, /resync\trestored[^]*synced/);
   watch.child.kill('SIGINT');
   expect((await watch.result).stdout.split('restored')[1]?.match(/load\/\S+/g)).toEqual(loaded);
   const members = (): ReturnType<typeof client.members.list> => client.members.list({ timeoutMs: 30_000 });
@@ -148,7 +148,7 @@ test('a cluster that lost all its machines is restored from a backup', async () 
   const again = await runCommand(first, { cwd });
   expect(again.stderr).toContain('the data directory already belongs to a cluster member');
   const restarted = startCommand(first.slice(0, -2), { cwd });
-  await untilSays(restarted, /listens on/);
+  await untilPrints(restarted, /listens on/);
   restarted.child.kill('SIGTERM');
   expect((await restarted.result).code).toBe(0);
 });

@@ -4,9 +4,16 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { until } from '../waiting.js';
-import { agreedStatus, endAll, runCommand, startCluster, untilWhole, type TestCluster } from './processes.js';
+import {
+  agreedStatus,
+  cleanUpAll,
+  runCommand,
+  startCluster,
+  untilAllCaughtUp,
+  type TestCluster,
+} from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 const marker = 'a value that nobody reads';
 
@@ -28,7 +35,7 @@ async function writeMarker({ cluster, client }: TestCluster): Promise<void> {
   await agreedStatus(client);
   await cluster.stop('n3');
   cluster.start('n3');
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
 }
 
 test('kvorum scrub reports a corrupt node, which repairs itself from its peers', async () => {
@@ -48,7 +55,7 @@ test('kvorum scrub reports a corrupt node, which repairs itself from its peers',
   expect(await scrub()).toMatchObject({ code: 5, stdout: '' });
 
   cluster.start('n3');
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
   await agreedStatus(client);
   const repaired = await scrub('--node', 'n3', '--json');
   expect(JSON.parse(repaired.stdout), repaired.stderr).toMatchObject({
@@ -72,7 +79,7 @@ test('the background scrub finds a flipped bit in the log', async () => {
   const note = readFileSync(join(cluster.nodes[2]?.dataDirectory ?? '', 'damaged.json'), 'utf8');
   expect(note).toMatch(/"what": ?"log"/);
   cluster.start('n3');
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
   await agreedStatus(client);
   expect(cluster.nodes.every(({ id }) => cluster.isRunning(id))).toBe(true);
 });

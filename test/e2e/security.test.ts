@@ -4,18 +4,18 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
-import { blocksOf, problemsOf, root, withEndpoints } from './pages.js';
-import { endAll, runCommand, startCommand, temporaryFolder, untilSays } from './processes.js';
+import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
+import { cleanUpAll, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 const page = readFileSync(join(root, 'docs/security.md'), 'utf8');
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 test('the commands of docs/security.md make a cluster with certificates', async () => {
-  const folder = temporaryFolder();
+  const directory = temporaryDirectory();
   const ports = await freePorts(3);
   const endpoints = ports.map((port) => `127.0.0.1:${port}`);
-  writeFileSync(join(folder, 'cluster.json'), withEndpoints(blocksOf(page, 'json')[0] ?? '', endpoints));
+  writeFileSync(join(directory, 'cluster.json'), withEndpoints(blocksOf(page, 'json')[0] ?? '', endpoints));
   const environment: Record<string, string> = { KVORUM_ENDPOINTS: endpoints.join() };
   const told: string[] = [];
   for (const line of (blocksOf(page, 'sh')[0] ?? '').trim().split('\n')) {
@@ -23,13 +23,13 @@ test('the commands of docs/security.md make a cluster with certificates', async 
     if (program === 'export') {
       for (const pair of [second ?? '', ...parts]) {
         const [name = '', path = ''] = pair.split('=');
-        environment[name] = join(folder, path);
+        environment[name] = join(directory, path);
       }
     } else if (parts.at(-1) === '&') {
-      const node = startCommand(parts.slice(0, -1), { environment, cwd: folder });
-      await untilSays(node, /listens on/);
+      const node = startCommand(parts.slice(0, -1), { environment, cwd: directory });
+      await untilPrints(node, /listens on/);
     } else {
-      const { code, stdout, stderr } = await runCommand(parts, { environment, cwd: folder });
+      const { code, stdout, stderr } = await runCommand(parts, { environment, cwd: directory });
       expect([line, code, stderr]).toEqual([line, 0, expect.anything()]);
       told.push(stdout.trim());
     }
@@ -54,5 +54,5 @@ test('the README has the same file and commands, ten in all', () => {
 });
 
 test('its example for a service compiles', () => {
-  expect(problemsOf(blocksOf(page, 'ts'))).toEqual([]);
+  expect(compileErrorsOf(blocksOf(page, 'ts'))).toEqual([]);
 });

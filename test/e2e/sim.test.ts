@@ -5,28 +5,28 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { makePlan } from '../../src/chaos/plan.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
-import { planOf } from '../../src/sim/plan/draw.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
-import { commandPath, endAll, runCommand, temporaryFolder } from './processes.js';
+import { commandPath, cleanUpAll, runCommand, temporaryDirectory } from './processes.js';
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 const quick = ['--nodes', '3', '--faults', 'kill,partition'];
 
 /** A plan that cannot converge, because it allows no time to do so. */
-function hopelessPlan(): Plan {
+function nonConvergingPlan(): Plan {
   return { ...planOf(7, { safetyMs: 3_000, nodes: 3, families: ['kill'] }), healMs: 1 };
 }
 
 function planFile(plan: unknown): string {
-  const path = join(temporaryFolder(), 'plan.json');
+  const path = join(temporaryDirectory(), 'plan.json');
   writeFileSync(path, typeof plan === 'string' || Buffer.isBuffer(plan) ? plan : writePlan(plan as Plan));
   return path;
 }
 
 describe('seeds', () => {
   test('pass, with coverage and rates; nothing is written', async () => {
-    const cwd = temporaryFolder();
+    const cwd = temporaryDirectory();
     const { code, stdout, stderr } = await runCommand(['sim', '--seeds', '3', ...quick], { cwd });
     expect(code, stderr + stdout).toBe(0);
     expect(stdout).toContain('seeds 1 to 3: 3 passed, 0 failed');
@@ -49,7 +49,7 @@ describe('seeds', () => {
 describe('a plan file', () => {
   test('is replayed with its trace as text and as JSON lines', async () => {
     const plan = planOf(5, { safetyMs: 4_000, nodes: 3, families: ['kill'] });
-    const traceFile = join(temporaryFolder(), 'trace.ndjson');
+    const traceFile = join(temporaryDirectory(), 'trace.ndjson');
     // Use a BOM and CRLF line endings, as Windows editors do.
     const path = planFile(Buffer.from(`\ufeff${writePlan(plan).replaceAll('\n', '\r\n')}`, 'utf16le'));
     const parts = ['sim', '--replay', path, '--trace-json', traceFile, '--messages'];
@@ -66,22 +66,29 @@ describe('a plan file', () => {
 
   test('can be replaced by a seed, whose plan is generated and printed', async () => {
     const parts = ['sim', '--replay', '5', '--nodes', '3', '--faults', 'kill'];
-    const { code, stdout, stderr } = await runCommand(parts, { cwd: temporaryFolder() });
+    const { code, stdout, stderr } = await runCommand(parts, { cwd: temporaryDirectory() });
     expect(code, stderr).toBe(0);
     expect(stdout).toContain('is leader in term');
     expect(stdout).toContain('seed 5: 1 passed, 0 failed');
   });
 
   test('that violates an invariant exits with the matching code, and is shrunk', async () => {
-    const folder = join(temporaryFolder(), 'failures');
-    const path = planFile(hopelessPlan());
-    const { code, stdout, stderr } = await runCommand(['sim', '--replay', path, '--shrink', '--out', folder]);
+    const directory = join(temporaryDirectory(), 'failures');
+    const path = planFile(nonConvergingPlan());
+    const { code, stdout, stderr } = await runCommand([
+      'sim',
+      '--replay',
+      path,
+      '--shrink',
+      '--out',
+      directory,
+    ]);
     expect(code, stderr).toBe(11);
     expect(stdout).toMatch(/VIOLATES (availability|convergence)/);
-    const small = readPlan(readFileSync(join(folder, 'seed-7.small.json'), 'utf8'));
+    const small = readPlan(readFileSync(join(directory, 'seed-7.small.json'), 'utf8'));
     expect(small.faults.length + small.operations.length).toBeLessThan(10);
-    expect(existsSync(join(folder, 'seed-7.small.trace.txt'))).toBe(true);
-    const again = await runCommand(['sim', '--replay', join(folder, 'seed-7.small.json'), '--json']);
+    expect(existsSync(join(directory, 'seed-7.small.trace.txt'))).toBe(true);
+    const again = await runCommand(['sim', '--replay', join(directory, 'seed-7.small.json'), '--json']);
     expect(again.code).toBe(11);
     expect(JSON.parse(again.stdout)).toMatchObject({ failed: 1, kinds: { liveness: 1 } });
   });
@@ -137,23 +144,23 @@ describe('rejects', () => {
       ['--replay', '/nowhere/plan.json'],
       [/cannot read \/nowhere\/plan.json/],
     ],
-  ])('%s', async (_name, parts, words) => {
+  ])('%s', async (_name, parts, args) => {
     const { code, stdout, stderr } = await runCommand(['sim', ...parts]);
     expect(code, stderr).toBe(2);
     expect(stdout).toBe('');
-    for (const word of words) expect(stderr).toMatch(word);
+    for (const word of args) expect(stderr).toMatch(word);
     expect(stderr).not.toContain('    at ');
   });
 
   test.each([
     [
       'of another version',
-      { ...hopelessPlan(), formatVersion: 9 },
+      { ...nonConvergingPlan(), formatVersion: 9 },
       'formatVersion is 9, but this kvorum supports only 1',
     ],
     [
       'with an unknown fault',
-      { ...hopelessPlan(), faults: [{ kind: 'meteor' }] },
+      { ...nonConvergingPlan(), faults: [{ kind: 'meteor' }] },
       'faults[0].kind is "meteor"',
     ],
     ['that is no JSON', 'seed 1', 'not JSON'],
@@ -162,11 +169,11 @@ describe('rejects', () => {
       JSON.stringify(makePlan({ seed: 9, nodes: 5, durationMs: 60_000, faults: ['kill'] })),
       'kvorum chaos --seed 9 --nodes 5',
     ],
-  ])('a plan %s', async (_name, plan, words) => {
+  ])('a plan %s', async (_name, plan, args) => {
     const path = planFile(plan);
     const { code, stderr } = await runCommand(['sim', '--replay', path]);
     expect(code, stderr).toBe(2);
     expect(stderr).toContain(path);
-    expect(stderr).toContain(words);
+    expect(stderr).toContain(args);
   });
 });

@@ -8,13 +8,13 @@ import { until } from '../waiting.js';
 import {
   agreedStatus,
   currentLeader,
-  endAll,
+  cleanUpAll,
   startCluster,
-  untilWhole,
+  untilAllCaughtUp,
   type TestCluster,
 } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** Truncate the log constantly, and use small chunks so that a snapshot needs many. */
 const shortLog = {
@@ -34,24 +34,24 @@ async function write({ client }: TestCluster, prefix: string, count: number, byt
   );
 }
 
-async function expectWhole(shared: TestCluster, prefix: string, count: number): Promise<void> {
+async function expectConsistent(shared: TestCluster, prefix: string, count: number): Promise<void> {
   const { cluster, client } = shared;
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
   const { nodes } = await agreedStatus(client);
   expect(new Set(nodes.map((node) => node.stateHash)).size).toBe(1);
   expect(await client.count({ prefix: `${prefix}/` })).toBe(count);
   for (const entry of await client.range({ prefix: `${prefix}/` }).all()) expect(entry.version).toBe(1);
 }
 
-function folderOf({ cluster }: TestCluster, nodeId: string): string {
+function directoryOf({ cluster }: TestCluster, nodeId: string): string {
   return cluster.nodes.find((node) => node.id === nodeId)?.dataDirectory ?? '';
 }
 
 /** Names of the files in the node's newest store or log. */
-function filesIn(folder: string, pattern: RegExp): string[] {
-  return readdirSync(folder)
+function filesIn(directory: string, pattern: RegExp): string[] {
+  return readdirSync(directory)
     .filter((name) => pattern.test(name))
-    .map((name) => join(folder, name));
+    .map((name) => join(directory, name));
 }
 
 async function followerOf({ client }: TestCluster): Promise<string> {
@@ -81,7 +81,7 @@ describe('a member that was down while the log was truncated', () => {
     await shared.cluster.kill(away);
     await write(shared, 'k', 1_500);
     shared.cluster.start(away);
-    await expectWhole(shared, 'k', 1_500);
+    await expectConsistent(shared, 'k', 1_500);
   });
 
   test('receives a snapshot under write load, even if either side is killed during the transfer', async () => {
@@ -108,10 +108,10 @@ describe('a member that was down while the log was truncated', () => {
     const before = written;
     await until(() => written > before, 'a write');
     cluster.start(leader);
-    await untilWhole(cluster, client);
+    await untilAllCaughtUp(cluster, client);
     stop = true;
     await writer;
-    await expectWhole(shared, 'k', 1_500);
+    await expectConsistent(shared, 'k', 1_500);
     expect(await client.count({ prefix: 'w/' })).toBe(written);
   });
 });
@@ -122,15 +122,15 @@ describe('a member with a corrupt disk', () => {
     const { cluster } = shared;
     await write(shared, 'k', 300);
     // A follower that lags would not have written the bytes to corrupt.
-    await untilWhole(cluster, shared.client);
+    await untilAllCaughtUp(cluster, shared.client);
     const damaged = await followerOf(shared);
     await cluster.stop(damaged);
-    const path = join(folderOf(shared, damaged), 'wal', '0000000001.wal');
+    const path = join(directoryOf(shared, damaged), 'wal', '0000000001.wal');
     flip(path, 50_000);
     cluster.start(damaged);
-    await expectWhole(shared, 'k', 300);
+    await expectConsistent(shared, 'k', 300);
     await write(shared, 'm', 20);
-    await expectWhole(shared, 'm', 20);
+    await expectConsistent(shared, 'm', 20);
   });
 
   test('recovers from its peers after corruption of its store files', async () => {
@@ -138,16 +138,16 @@ describe('a member with a corrupt disk', () => {
     const { cluster } = shared;
     await write(shared, 'k', 1_500);
     // A follower that lags would not have written the bytes to corrupt.
-    await untilWhole(cluster, shared.client);
+    await untilAllCaughtUp(cluster, shared.client);
     const damaged = await followerOf(shared);
     await cluster.kill(damaged);
     const store = join(
-      folderOf(shared, damaged),
-      readdirSync(folderOf(shared, damaged)).find((name) => /^db/.test(name)) ?? 'db',
+      directoryOf(shared, damaged),
+      readdirSync(directoryOf(shared, damaged)).find((name) => /^db/.test(name)) ?? 'db',
     );
     for (const path of filesIn(store, /^MANIFEST|\.ldb$/)) flip(path, Math.floor(statSync(path).size / 2));
     cluster.start(damaged);
-    await expectWhole(shared, 'k', 1_500);
+    await expectConsistent(shared, 'k', 1_500);
   });
 
   test('rejoins after the others have replaced it as leader', async () => {
@@ -156,10 +156,10 @@ describe('a member with a corrupt disk', () => {
     await write(shared, 'k', 300);
     const leader = await currentLeader(client);
     await cluster.kill(leader);
-    flip(join(folderOf(shared, leader), 'wal', '0000000001.wal'), 20_000);
+    flip(join(directoryOf(shared, leader), 'wal', '0000000001.wal'), 20_000);
     await write(shared, 'm', 50);
     cluster.start(leader);
-    await expectWhole(shared, 'm', 50);
+    await expectConsistent(shared, 'm', 50);
     const areRunning = async (): Promise<boolean> =>
       (await client.status()).nodes.every((node) => node.reachable && node.state === 'running');
     await until(areRunning, 'the member to vote again');

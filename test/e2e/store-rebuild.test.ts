@@ -4,17 +4,17 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, expect, test } from 'vitest';
-import { openFolderBackup } from '../../src/server/backup/folder.js';
+import { openOfflineBackup } from '../../src/server/backup/offline.js';
 import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
-import { connectTo, endAll, onEnd, temporaryFolder } from './processes.js';
+import { connectTo, cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** The current values in an offline backup. */
 async function savedValues(dataDirectory: string): Promise<string[]> {
-  const scratchDirectory = join(temporaryFolder(), 'scratch');
-  await using backup = await openFolderBackup({ dataDirectory, scratchDirectory, currentOnly: true });
+  const scratchDirectory = join(temporaryDirectory(), 'scratch');
+  await using backup = await openOfflineBackup({ dataDirectory, scratchDirectory, currentOnly: true });
   const pieces = [];
   for await (const piece of backup) pieces.push(piece);
   return versionsIn(partsOf(Buffer.concat(pieces))).map(({ value }) => Buffer.from(value).toString());
@@ -22,11 +22,11 @@ async function savedValues(dataDirectory: string): Promise<string[]> {
 
 test('a node serves the newest value from a store whose live record is stale', async () => {
   const cluster = new LocalCluster({
-    directory: temporaryFolder(),
+    directory: temporaryDirectory(),
     ports: await freePorts(1),
     logLevel: 'error',
   });
-  onEnd(() => cluster.stopAll());
+  onCleanup(() => cluster.stopAll());
   const dataDirectory = cluster.nodes[0]?.dataDirectory ?? '';
   const stores = (): string[] => readdirSync(dataDirectory).filter((name) => name.startsWith('db'));
   const client = await connectTo(cluster.endpoints);

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { missingFrom } from '../compat/surface-report.js';
 import { typeSurface } from '../compat/surface-types.js';
-import { root } from './pages.js';
+import { root } from './doc-examples.js';
 
 test('every type, member and parameter of the report still exists', () => {
   const surface = typeSurface(root);

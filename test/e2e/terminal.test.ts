@@ -10,13 +10,13 @@ import { TinyServer } from '../client/tiny-server.js';
 import { until } from '../waiting.js';
 import {
   commandPath,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   startCluster,
   startCommand,
   startProgram,
-  temporaryFolder,
-  untilSays,
+  temporaryDirectory,
+  untilPrints,
   type CommandOptions,
   type CommandResult,
   type RunningCommand,
@@ -28,10 +28,10 @@ let mute: TinyServer;
 beforeAll(async () => {
   mute = await new TinyServer().start();
   mute.isMute = true;
-  onEnd(() => mute.stop());
+  onCleanup(() => mute.stop());
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** The exit status as a shell reports it: 128 plus the signal number. */
 function codeOf({ code, signal }: CommandResult): number | null {
@@ -46,18 +46,18 @@ function startOnTerminal(parts: readonly string[], columns: number, options: Com
 }
 
 function startLineOnTerminal(
-  words: readonly string[],
+  args: readonly string[],
   columns: number,
   options: CommandOptions,
 ): RunningCommand {
-  const line = `stty cols ${columns}; exec ${words.map((word) => `'${word}'`).join(' ')}`;
+  const line = `stty cols ${columns}; exec ${args.map((word) => `'${word}'`).join(' ')}`;
   return startProgram('script', ['--quiet', '--return', '--command', line, '/dev/null'], options);
 }
 
 describe.runIf(hasTerminals)('on a terminal', () => {
   test('a value is printed as text without control sequences, and ends with a newline', async () => {
     const server = await new TinyServer().start();
-    onEnd(() => server.stop());
+    onCleanup(() => server.stop());
     const get = async (value: Uint8Array): Promise<string> => {
       server.values.set('k', value);
       const command = startOnTerminal(['get', 'k', '--endpoints', server.endpoint], 80, {});
@@ -71,30 +71,30 @@ describe.runIf(hasTerminals)('on a terminal', () => {
 
   test('dev reports the new leader after k and the restarted node after r, and its table fits', async () => {
     const [port = 0] = await freePorts(3);
-    const flags = ['--data-dir', join(temporaryFolder(), 'data'), '--port', String(port)];
+    const flags = ['--data-dir', join(temporaryDirectory(), 'data'), '--port', String(port)];
     const dev = startOnTerminal(['dev', ...flags], 70, { keepsInput: true });
     const press = (key: string): unknown => dev.child.stdin?.write(key);
-    await untilSays(dev, /3 nodes tolerate one failure[^]*keys: k kill/);
+    await untilPrints(dev, /3 nodes tolerate one failure[^]*keys: k kill/);
     // A key press polls the nodes once, and on a busy machine one of them may respond too late.
-    const answerTo = (key: string, end: RegExp): Promise<string> => {
+    const outputAfterKey = (key: string, end: RegExp): Promise<string> => {
       const before = dev.stdout().length;
       press(key);
       return until(() => end.test(dev.stdout().slice(before)) && dev.stdout().slice(before), 'an answer');
     };
     const leader = await until(
-      async () => /(n\d) ended by/.exec(await answerTo('k', /ended by SIGKILL|no leader to kill/))?.[1],
+      async () => /(n\d) ended by/.exec(await outputAfterKey('k', /ended by SIGKILL|no leader to kill/))?.[1],
       'a leader to be killed',
     );
     // On a stalled machine the first leader can lose its role before the key is pressed, and then win again.
     const first = /3 nodes, leader (n\d)/.exec(dev.stdout())?.[1];
     expect(first).toBeDefined();
     const successor = `((?!${first})n\\d is the leader after|${first} is still the leader)`;
-    await untilSays(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*${successor}`));
+    await untilPrints(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*${successor}`));
     expect(dev.stdout()).not.toMatch(new RegExp(`${leader} is (still )?the leader`));
     press('r');
-    await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));
+    await untilPrints(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));
     const table = await until(async () => {
-      const shown = await answerTo('s', /\d of 3 nodes reachable/);
+      const shown = await outputAfterKey('s', /\d of 3 nodes reachable/);
       // A node's log message, such as a slow-disk warning, is not a row of the table.
       return shown.includes('serving: 3 of 3') && !/^n\d: /m.test(shown) && shown.split('\r\n');
     }, 'a status of all three');
@@ -120,7 +120,7 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
       '--json',
     ];
     const sim = startOnTerminal(parts, 80, { keepsInput: true });
-    await untilSays(sim, /[1-9]\d* seeds,/);
+    await untilPrints(sim, /[1-9]\d* seeds,/);
     sim.child.stdin?.write('\u0003');
     const { code, stdout } = await sim.result;
     expect(code).toBe(130);
@@ -141,9 +141,9 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
     const endpoints = ['--endpoints', cluster.endpoints.join(',')];
     const parts = ['lock', 'jobs', ...endpoints, '--', process.execPath, '--eval', code];
     const lock = startOnTerminal(parts, 80, { keepsInput: true });
-    await untilSays(lock, /ready/);
+    await untilPrints(lock, /ready/);
     lock.child.stdin?.write('\u0003');
-    await untilSays(lock, /told/);
+    await untilPrints(lock, /told/);
     lock.child.stdin?.write('4\r');
     const result = await lock.result;
     expect(result.code).toBe(4);
@@ -155,21 +155,21 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
     ['yes\r', 0, 'answer "yes"'],
     ['\u0004', 0, 'answer ""'],
     ['\u0003', 130, ''],
-  ])('a confirmation prompt handles %j', async (typed, code, words) => {
-    const module = new URL('../../dist/cli/terminal/question.js', import.meta.url).href;
-    const program = join(temporaryFolder(), 'ask.mjs');
+  ])('a confirmation prompt handles %j', async (typed, code, args) => {
+    const module = new URL('../../dist/cli/terminal/prompt.js', import.meta.url).href;
+    const program = join(temporaryDirectory(), 'ask.mjs');
     const lines = [
       `import { ask } from ${JSON.stringify(module)};`,
       `console.log('answer', JSON.stringify(await ask('Sure? ')));`,
     ];
     writeFileSync(program, lines.join('\n'));
     const question = startLineOnTerminal([process.execPath, program], 80, { keepsInput: true });
-    await untilSays(question, /Sure\? /);
+    await untilPrints(question, /Sure\? /);
     question.child.stdin?.write(typed);
     const result = await question.result;
     expect(codeOf(result), result.stdout).toBe(code);
-    expect(result.stdout).toContain(words);
-    if (words === '') expect(result.stdout).not.toContain('answer');
+    expect(result.stdout).toContain(args);
+    if (args === '') expect(result.stdout).not.toContain('answer');
   });
 });
 
@@ -203,8 +203,8 @@ describe('a signal immediately stops', () => {
     'PID 1 of a container, which has no default signal handlers: %s',
     async (signal) => {
       const seen = mute.connections;
-      const words = [process.execPath, commandPath, 'get', 'a', '--endpoints', mute.endpoint];
-      const command = startProgram('unshare', [...(asFirst ?? []), ...words]);
+      const args = [process.execPath, commandPath, 'get', 'a', '--endpoints', mute.endpoint];
+      const command = startProgram('unshare', [...(asFirst ?? []), ...args]);
       await until(() => mute.connections > seen, 'a connection', command.stderr);
       const { pid } = command.child;
       const [child] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ');

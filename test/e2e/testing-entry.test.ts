@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
-import { blocksOf, root } from './pages.js';
+import { blocksOf, root } from './doc-examples.js';
 import { startProgram } from './processes.js';
 
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
@@ -33,8 +33,8 @@ function graphOf(file: string, graph: Graph = { files: new Set(), modules: new S
 
 async function run(code: string): Promise<{ stdout: string; stderr: string; code: number | null }> {
   // Within the package, its own name resolves through the same `exports` that users get.
-  const words = ['--input-type=module', '--eval', code];
-  return startProgram(process.execPath, words, { cwd: root }).result;
+  const args = ['--input-type=module', '--eval', code];
+  return startProgram(process.execPath, args, { cwd: root }).result;
 }
 
 describe('kvorum/testing', () => {

@@ -4,15 +4,15 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
   commandPath,
-  endAll,
+  cleanUpAll,
   pressCtrlC,
   runCommand,
-  runUntilHeard,
+  runUntilNodeResponds,
   startCluster,
   startCommand,
   startProgram,
-  untilSays,
-  untilWhole,
+  untilPrints,
+  untilAllCaughtUp,
   type CommandResult,
   type RunningCommand,
   type TestCluster,
@@ -23,7 +23,7 @@ let shared: TestCluster;
 beforeAll(async () => {
   shared = await startCluster();
 });
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** Starts the command the way a shell does. */
 function startWatch(...parts: readonly string[]): RunningCommand {
@@ -32,7 +32,7 @@ function startWatch(...parts: readonly string[]): RunningCommand {
 
 /** Stops a watch once its output matches `last`. */
 async function endAfter(watch: RunningCommand, last: RegExp): Promise<CommandResult> {
-  await untilSays(watch, last);
+  await untilPrints(watch, last);
   pressCtrlC(watch);
   return watch.result;
 }
@@ -48,7 +48,7 @@ describe('watch', () => {
     const { client } = shared;
     await client.put('lines/a', 'old');
     const first = startWatch('--prefix', 'lines/', '--previous');
-    await untilSays(first, /watching from revision \d+ on/);
+    await untilPrints(first, /watching from revision \d+ on/);
     const { revision } = await client.put('lines/a', 'one\ntwo');
     await client.delete('lines/a');
     const elsewhere = await client.put('elsewhere', '');
@@ -96,7 +96,7 @@ describe('watch', () => {
     const last = await client.put('gone/b', '3');
     await client.compact(last.revision);
     // A watch may connect to any node.
-    await untilWhole(shared.cluster, client);
+    await untilAllCaughtUp(shared.cluster, client);
     const linesOf = (reason: string): string =>
       ['\\resync\t' + reason, 'gone/b\t3', '\\synced'].map((line) => `${last.revision}\t${line}\n`).join('');
     const watch = startWatch('--prefix', 'gone/', '--from', String(revision));
@@ -110,9 +110,9 @@ describe('watch', () => {
     await shared.client.put('pipe', 'x'.repeat(100_000));
     const watch = `"${process.execPath}" "${commandPath}" watch pipe --from ${revision}`;
     const line = `${watch} 2>/dev/null | head -c 1`;
-    const words = ['--norc', '-o', 'pipefail', '-c', line];
-    const command = startProgram('bash', words, { environment: shared.environment });
-    await untilSays(command, /\d/);
+    const args = ['--norc', '-o', 'pipefail', '-c', line];
+    const command = startProgram('bash', args, { environment: shared.environment });
+    await untilPrints(command, /\d/);
     await shared.client.put('pipe', '2');
     expect((await command.result).code).toBe(0);
   });
@@ -167,16 +167,16 @@ describe('invalid input', () => {
     ['a prefix and an end', ['--prefix', 'a', '--end', 'b'], '--prefix cannot be used with'],
     ['two keys', ['a', 'b'], 'too many arguments'],
     ['a key that is too long', ['x'.repeat(5_000)], '4096'],
-  ])('%s', async (_name, parts, words) => {
+  ])('%s', async (_name, parts, args) => {
     const { code, stdout, stderr } = await runCommand(['watch', ...parts], {
       environment: shared.environment,
     });
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
-    expect(stderr).toContain(words);
+    expect(stderr).toContain(args);
   });
 
   test('an unreachable cluster', async () => {
-    const { code, stderr } = await runUntilHeard([
+    const { code, stderr } = await runUntilNodeResponds([
       'watch',
       '--endpoints',
       '127.0.0.1:1',
@@ -191,9 +191,9 @@ describe('invalid input', () => {
 test('a watch reports when no node can confirm the latest revision, and continues', async () => {
   const { cluster, client } = shared;
   const watch = startWatch('--prefix', 'stalled/');
-  await untilSays(watch, /watching/);
+  await untilPrints(watch, /watching/);
   await Promise.all(['n1', 'n2'].map((node) => cluster.stop(node)));
-  await untilSays(watch, /waiting for an up-to-date node/);
+  await untilPrints(watch, /waiting for an up-to-date node/);
   cluster.startAll();
   const { revision } = await client.put('stalled/a', '1');
   const { stdout } = await endAfter(watch, /has resumed[^]*stalled\/a|stalled\/a[^]*has resumed/);

@@ -6,13 +6,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import type { KvorumClient, WatchPosition } from '../../src/client/index.js';
-import { aWhile, InVain, until } from '../waiting.js';
+import { aWhile, AbortWait, until } from '../waiting.js';
 import {
   currentLeader,
-  endAll,
+  cleanUpAll,
   startCluster,
   startProgram,
-  temporaryFolder,
+  temporaryDirectory,
   type RunningCommand,
   type TestCluster,
 } from './processes.js';
@@ -21,7 +21,7 @@ const kills = Number(process.env['KVORUM_TEST_KILLS'] ?? 4);
 const program = new URL('./watcher.js', import.meta.url).pathname;
 const prefix = 'watched/';
 
-afterEach(endAll);
+afterEach(cleanUpAll);
 
 /** Revision, key, new value and previous value. A missing value is `null`. */
 type Change = readonly [number, string, number | null, number | null];
@@ -97,7 +97,7 @@ const lineOf = (text: string): Line => JSON.parse(text) as Line;
 
 /** The file that the watcher writes. */
 class Journal {
-  readonly path = join(temporaryFolder(), 'journal');
+  readonly path = join(temporaryDirectory(), 'journal');
 
   /** The journal is complete up to this revision. */
   get revision(): number {
@@ -122,7 +122,7 @@ async function untilWatched(watcher: RunningCommand, what: string, condition: ()
   await until(() => {
     const { exitCode, signalCode } = watcher.child;
     if (exitCode === null && signalCode === null) return condition();
-    throw new InVain(`the watcher ended with ${signalCode ?? exitCode}: ${watcher.stderr()}`);
+    throw new AbortWait(`the watcher ended with ${signalCode ?? exitCode}: ${watcher.stderr()}`);
   }, what);
 }
 

@@ -11,7 +11,7 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile, startServer } from '../../src/server/index.js';
 import { makeCa, makeNode, makeUser } from '../certificates/pki.js';
-import { patienceMs } from '../waiting.js';
+import { waitTimeoutMs } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 
 function makeDirectory(): string {
@@ -68,7 +68,7 @@ describeWithProgram('openssl', 'files from openssl', (openssl) => {
     run('pkcs12 -export -in user.pem -inkey user.key -certfile issuing.pem -passout pass:x -out user.p12');
     const bundle = run('pkcs12 -in user.p12 -passin pass:x -passout pass:secret');
     const tls = { ca: read('issuing.pem'), cert: bundle, key: bundle, passphrase: 'secret' };
-    await using kv = await connect({ endpoints, tls, timeoutMs: patienceMs });
+    await using kv = await connect({ endpoints, tls, timeoutMs: waitTimeoutMs });
     await kv.put('k', 'v');
     expect((await kv.get('k'))?.text()).toBe('v');
     await expect(connect({ endpoints, tls: { ...tls, cert: join(cwd, 'user.p12') } })).rejects.toThrow(
@@ -97,7 +97,7 @@ describeWithProgram('bun', 'a client on Bun', (bun) => {
     ];
     const files = { 'ca.crt': root.pem, 'tls.crt': node.pem + issuing.pem, 'tls.key': node.keyPem };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
-    const options = { endpoints: [await startNode(cwd)], timeoutMs: patienceMs };
+    const options = { endpoints: [await startNode(cwd)], timeoutMs: waitTimeoutMs };
     const program = `
       import { connect } from ${JSON.stringify(client)};
       for (const tls of ${JSON.stringify(attempts)}) {

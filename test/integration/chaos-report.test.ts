@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { evidence, fault, loadFromNs } from '../chaos/evidence.js';
-import { foreignRun, hostile, report } from '../chaos/reports.js';
+import { runWithText, hostile, report } from '../chaos/reports.js';
 import { Browser } from './browser.js';
 import { describeWithProgram } from './programs.js';
 
@@ -29,18 +29,16 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     return pathToFileURL(path).href;
   };
 
-  const hostileRun = foreignRun(`${hostile} ${'long'.repeat(100)}`);
+  const hostileRun = runWithText(`${hostile} ${'long'.repeat(100)}`);
 
   test.each([
     [360, 'light', 'sound', {}],
     [1_280, 'dark', 'sound', {}],
     [360, 'dark', 'hostile', hostileRun],
     [1_280, 'light', 'hostile', hostileRun],
-  ] as const)(
-    '%i pixels, %s, %s: renders without overflow or errors',
-    async (width, scheme, name, part) => {
-      const view = await browser.open(page(report(part)), width, 900, scheme);
-      const found = await view.evaluate(`(() => {
+  ] as const)('%i pixels, %s, %s: renders without overflow or errors', async (width, scheme, name, part) => {
+    const view = await browser.open(page(report(part)), width, 900, scheme);
+    const found = await view.evaluate(`(() => {
       const canvas = document.getElementById('timeline');
       const pixels = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data;
       const colours = new Set();
@@ -55,16 +53,15 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
         images: document.images.length,
       };
     })()`);
-      expect(found).toMatchObject({ drawn: 'drawn', beyond: 0, images: 0 });
-      expect((found as { title: string }).title).toMatch(/^kvorum chaos: /);
-      expect((found as { colours: number }).colours).toBeGreaterThan(5);
-      expect(view.complaints).toEqual([]);
-      const picture = await view.screenshot();
-      expect(picture.subarray(1, 4).toString()).toBe('PNG');
-      const keep = process.env['KVORUM_SCREENSHOTS'];
-      if (keep !== undefined) writeFileSync(join(keep, `report-${name}-${width}-${scheme}.png`), picture);
-    },
-  );
+    expect(found).toMatchObject({ drawn: 'drawn', beyond: 0, images: 0 });
+    expect((found as { title: string }).title).toMatch(/^kvorum chaos: /);
+    expect((found as { colours: number }).colours).toBeGreaterThan(5);
+    expect(view.complaints).toEqual([]);
+    const picture = await view.screenshot();
+    expect(picture.subarray(1, 4).toString()).toBe('PNG');
+    const keep = process.env['KVORUM_SCREENSHOTS'];
+    if (keep !== undefined) writeFileSync(join(keep, `report-${name}-${width}-${scheme}.png`), picture);
+  });
 
   test('zooms by button, by key and to a fault, and describes what is under the pointer', async () => {
     const view = await browser.open(page(report()), 1_280, 900, 'light');

@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import { sessionId } from './helpers.js';
-import type { TwinRange } from './twin.js';
-import { transactionOf } from './twin-transactions.js';
+import type { ModelRange } from './model.js';
+import { transactionOf } from './model-transactions.js';
 
 const utf8Key = (text: string): string => toByteString(Buffer.from(text));
 // U+1F600 sorts before U+FF5E in UTF-16 and after it in bytes.
@@ -109,7 +109,7 @@ const createdOf: Readonly<Record<string, number>> = { s1: 0, s2: 20_000, s3: 70_
 /** The principal of each session; '' is anonymous. */
 const userOf: Readonly<Record<string, string>> = { s1: '', s2: 'ada', s3: 'bob', s4: 'ada', s5: 'bob' };
 /** Occasionally a different principal uses the session. */
-const strangerOf = fc.oneof(
+const otherUserOf = fc.oneof(
   { weight: 9, arbitrary: fc.constant(undefined) },
   { weight: 1, arbitrary: fc.constantFrom('', 'ada', 'bob') },
 );
@@ -136,7 +136,7 @@ export const commandOf: fc.Arbitrary<Command> = fc.oneof(
         ),
         operation: operationOf,
         guard: guardOf,
-        stranger: strangerOf,
+        stranger: otherUserOf,
       })
       .map(({ id, sequence, acknowledged, operation, guard, stranger }) => ({
         kind: 'client' as const,
@@ -163,7 +163,7 @@ export type Action =
   | { readonly kind: 'crash'; readonly batchSurvives: boolean; readonly historyLeft: number }
   | {
       readonly kind: 'range';
-      readonly query: TwinRange;
+      readonly query: ModelRange;
       readonly revision: number;
       readonly keysOnly: boolean;
     }

@@ -46,7 +46,7 @@ class Node {
 
   write(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.writeResolved());
+    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
     this.store.drain();
   }
 }

@@ -41,14 +41,14 @@ export function ifRevision(revision: number): Condition {
 export const closeSession: ClientOperation = { kind: 'closeSession' };
 export const expireTables: Command = { kind: 'expireTables' };
 
-export interface Stamp {
+export interface HeaderFields {
   readonly session?: string;
   readonly created?: number;
   readonly acknowledged?: number;
   readonly principal?: string;
 }
 
-export function command(operation: ClientOperation, sequence: number, stamp: Stamp = {}): Command {
+export function command(operation: ClientOperation, sequence: number, stamp: HeaderFields = {}): Command {
   return {
     kind: 'client',
     session: {
@@ -137,7 +137,7 @@ export class Bench {
 
   startWrite(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.writeResolved());
+    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
   }
 
   /** Restarts from the durable state. */

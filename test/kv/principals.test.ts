@@ -21,14 +21,14 @@ import {
   sessionId,
   text,
 } from './helpers.js';
-import { runLeg } from './snapshot-source.js';
+import { runTransfer } from './snapshot-source.js';
 
 const ada = 'kvorum://shop/user/ada';
 const bob = 'kvorum://shop/user/bob';
-const life = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionLifeMs;
 
 /** Principals other than ada. */
-const strangers = [undefined, bob, `${ada}a`, 'kvorum://shop/user/ad'] as const;
+const nonOwners = [undefined, bob, `${ada}a`, 'kvorum://shop/user/ad'] as const;
 
 /** A write in one session by a principal; `undefined` is anonymous. */
 const by = (
@@ -65,15 +65,15 @@ describe('a session', () => {
     return bench;
   };
 
-  it.each(strangers)('owned by ada cannot be used by %s', (stranger) => {
+  it.each(nonOwners)('owned by ada cannot be used by %s', (nonOwner) => {
     const bench = opened();
     const before = traceOf(bench);
     bench.nowMs = 1_000;
     // A retry, the next sequence, an acknowledgement of results that ada may still need, and a close.
-    expect(bench.one(by(stranger, put('a', '1'), 1))).toEqual(denied(2));
-    expect(bench.one(by(stranger, put('a', 'x'), 3))).toEqual(denied(2));
-    expect(bench.one(by(stranger, put('a', 'x'), 9, { acknowledged: 8 }))).toEqual(denied(2));
-    expect(bench.one(by(stranger, closeSession, 4))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, put('a', '1'), 1))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, put('a', 'x'), 3))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, put('a', 'x'), 9, { acknowledged: 8 }))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, closeSession, 4))).toEqual(denied(2));
     expect(traceOf(bench)).toEqual(before);
     expect(bench.one(by(ada, put('a', '1'), 1))).toEqual({ code: 'OK', revision: 1, count: 0 });
     expect(bench.one(by(ada, put('a', '3'), 3))).toEqual({ code: 'OK', revision: 3, count: 0 });
@@ -81,9 +81,9 @@ describe('a session', () => {
 
   it('is not refreshed by a non-owner, and does not reveal to one that it is closed', () => {
     const bench = opened();
-    bench.nowMs = life - 1;
+    bench.nowMs = sessionTtlMs - 1;
     bench.one(by(bob, put('a', 'x'), 3));
-    bench.nowMs = life;
+    bench.nowMs = sessionTtlMs;
     bench.one(expireTables);
     expect(bench.machine.sizeOf('sessions')).toBe(0);
     expect(bench.one(by(bob, put('a', 'x'), 3)).code).toBe('SESSION_EXPIRED');
@@ -125,22 +125,22 @@ describe('a session', () => {
     const owner = 'u'.repeat(kvLimits.principalBytesMax);
     const enter = (sessionId: string, nowMs: number, principal?: string): Session | undefined => {
       const stamp = { sessionId, createdClusterTimeMs: nowMs, sequence: 1, acknowledgedThrough: 0 };
-      const verdict = table.judge(stamp, nowMs, false, principal);
+      const verdict = table.check(stamp, nowMs, false, principal);
       return verdict === 'execute' ? table.enter(stamp, nowMs, verdict, principal) : undefined;
     };
     const roomBytes = 100_000;
     const fill = (nowMs: number): number => {
       const first = enter('first', nowMs) ?? expect.unreachable('no room');
       const path = 'x'.repeat(kvLimits.sessionTableBytesMax - roomBytes - 256 - 96 - 1);
-      table.keep(first, 1, { code: 'OK', revision: 1, count: 0, path });
+      table.cacheResult(first, 1, { code: 'OK', revision: 1, count: 0, path });
       let opened = 0;
       while (enter(String(opened), nowMs, owner) !== undefined) opened++;
       return opened;
     };
     const places = Math.floor((roomBytes - 96) / (256 + 1 + owner.length));
     expect(fill(0)).toBe(places);
-    table.expire(life, new Hash64());
-    expect(fill(life)).toBe(places);
+    table.expire(sessionTtlMs, new Hash64());
+    expect(fill(sessionTtlMs)).toBe(places);
   });
 
   it('is corrupt if the owner in its record is incomplete', () => {
@@ -149,10 +149,10 @@ describe('a session', () => {
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
     const session = table.enter(stamp, 0, 'execute', ada);
     if (session === undefined) throw new Error('not opened');
-    table.keep(session, 1, { code: 'DENIED', revision: 1, count: 2, path: '\x01\x00' });
-    table.note(session, 1, new Hash64());
+    table.cacheResult(session, 1, { code: 'DENIED', revision: 1, count: 2, path: '\x01\x00' });
+    table.hashState(session, 1, new Hash64());
     const record = sessionRecord.encode(session);
-    expect(table.groupBytes).toBe(record.length);
+    expect(table.flushBytes).toBe(record.length);
     const decode = (bytes: Uint8Array): unknown => sessionRecord.decode(sessionKey(id), bytes);
     expect(decode(record)).toEqual({ ...session, isTouched: false });
     for (let length = 0; length < record.length; length++) {
@@ -177,23 +177,23 @@ describe('a lease', () => {
   };
   const other = { session: 'other' };
 
-  it.each(strangers)('owned by ada cannot be used by %s', (stranger) => {
+  it.each(nonOwners)('owned by ada cannot be used by %s', (nonOwner) => {
     const bench = granted();
     // The non-owner has its own session, which caches the results.
-    bench.one(by(stranger, put('b', '1'), 1, other));
+    bench.one(by(nonOwner, put('b', '1'), 1, other));
     const leases = (): unknown => structuredClone(bench.machine.leasesAfter(0, 9));
     const before = leases();
     bench.nowMs = 1_000;
-    expect(bench.one(by(stranger, keep(1), 2, other))).toEqual({ code: 'OK', revision: 2, count: 0 });
-    expect(bench.one(by(stranger, revoke(1), 3, other))).toEqual(denied(2));
-    expect(bench.one(by(stranger, putUnder(1, 'a'), 4, other))).toEqual(denied(2));
-    expect(bench.one(by(stranger, putUnder(1, 'c'), 5, other))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, keep(1), 2, other))).toEqual({ code: 'OK', revision: 2, count: 0 });
+    expect(bench.one(by(nonOwner, revoke(1), 3, other))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, putUnder(1, 'a'), 4, other))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, putUnder(1, 'c'), 5, other))).toEqual(denied(2));
     expect(leases()).toEqual(before);
     expect(text(bench.machine.get('a'))).toBe('x');
     // A retry gets the same result, whatever has happened to the lease since.
     bench.one(by(ada, revoke(1), 3));
-    expect(bench.one(by(stranger, revoke(1), 3, other))).toEqual(denied(2));
-    expect(bench.one(by(stranger, revoke(1), 6, other)).code).toBe('LEASE_NOT_FOUND');
+    expect(bench.one(by(nonOwner, revoke(1), 3, other))).toEqual(denied(2));
+    expect(bench.one(by(nonOwner, revoke(1), 6, other)).code).toBe('LEASE_NOT_FOUND');
   });
 
   it('accepts keys only from its owner’s transactions, and others are rejected as a whole', () => {
@@ -309,7 +309,7 @@ it('sessions and leases keep their owners through a snapshot', () => {
   const { stateHash } = bench.machine;
   const staging = new FakeStore();
   const limits = { bytesMax: 1_000_000, recordsMax: 1_000 };
-  expect(runLeg(staging, { source: bench.store, chunksMax: Infinity, limits })).toBe(true);
+  expect(runTransfer(staging, { source: bench.store, chunksMax: Infinity, limits })).toBe(true);
   bench.store = staging;
   bench.restart();
   expect(bench.machine.stateHash).toBe(stateHash);
@@ -340,7 +340,7 @@ describe('a state below the level of principals', () => {
       const step = machine.applyEntry({ index: 2, term: 1, times, commands: entries(principals) });
       const codes = step.kind === 'done' ? step.results.map(({ code }) => code) : [];
       expect(codes).toEqual(['OK', 'OK', 'OK', 'OK']);
-      store.writeBatch(machine.freeze() ?? [], () => machine.writeResolved());
+      store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
       store.drain();
       return { hash: machine.stateHash, records: store.records };
     });

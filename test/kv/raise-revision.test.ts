@@ -6,12 +6,12 @@ import { expect, test } from 'vitest';
 import { kvLimits, type ClientOperation } from '../../src/kv/commands.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
 import { versionKey } from '../../src/kv/records/schema.js';
-import { SavedWriter } from '../../src/kv/saved/writer.js';
+import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, command, del, machineOf, openMachine, put, text } from './helpers.js';
-import { save } from './saved-source.js';
-import { dump, historyOf, prepared, runLeg, writeTo } from './snapshot-source.js';
+import { save } from './backup-source.js';
+import { dump, historyOf, prepared, runTransfer, writeTo } from './snapshot-source.js';
 
 const step = 2 ** 20;
 const keys = ['a', 'b', 'c'];
@@ -95,7 +95,7 @@ function expectHistory(machine: Bench['machine'], model: Model, offset = 0): voi
 function restored(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
-  const writer = new SavedWriter(store, state, 0, thisSoftware);
+  const writer = new RestoreWriter(store, state, 0, thisSoftware);
   for (const part of parts) writer.take(part);
   expect(writer.endLeases()).toBe(false);
   writer.end();
@@ -113,7 +113,7 @@ test('a raise changes only the revision, also after restarts, snapshots and rest
     expectHistory(openMachine(bench.store), model);
     const staging = new FakeStore();
     const limits = { recordsMax: 2, bytesMax: 1_000 };
-    expect(runLeg(staging, { source: bench.store, chunksMax: Infinity, limits })).toBe(true);
+    expect(runTransfer(staging, { source: bench.store, chunksMax: Infinity, limits })).toBe(true);
     expect(dump(staging)).toEqual(dump(bench.store));
     expectHistory(openMachine(staging), model);
     expectHistory(openMachine(restored(bench.store)), model, 2 ** 32);

@@ -65,7 +65,7 @@ describe('operations', () => {
     const compact = { kind: 'compact', revision: 1 } as const;
     const all = [put('a', '1'), del('a'), deleteRange('a', 'b'), closeSession, deletes, puts, compact];
     const said = all.map((one) => {
-      const { growsStore, keepsOutcome, endsSession } = operationRules[one.kind];
+      const { growsStore, cachesResult: keepsOutcome, endsSession } = operationRules[one.kind];
       return [one.kind, growsStore(one), keepsOutcome, endsSession];
     });
     expect(said).toEqual([

@@ -19,7 +19,7 @@ import {
   text,
 } from './helpers.js';
 
-const life = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionLifeMs;
 
 describe('sequences', () => {
   it('returns the first result for a retry and does not execute it again', () => {
@@ -140,8 +140,8 @@ describe('opening', () => {
     bench.nowMs = 100_000;
     const open = (name: string, created: number): string =>
       bench.one(command(put('a', '1'), 1, { session: name, created })).code;
-    expect(open('old', 100_000 - life)).toBe('SESSION_EXPIRED');
-    expect(open('young', 100_001 - life)).toBe('OK');
+    expect(open('old', 100_000 - sessionTtlMs)).toBe('SESSION_EXPIRED');
+    expect(open('young', 100_001 - sessionTtlMs)).toBe('OK');
     expect(open('ahead', 100_000 + kvLimits.sessionAheadMsMax)).toBe('OK');
     expect(open('far ahead', 100_001 + kvLimits.sessionAheadMsMax)).toBe('SESSION_EXPIRED');
   });
@@ -156,7 +156,7 @@ describe('opening', () => {
         bench.one(first);
         for (const [stepMs, kind] of moves) {
           // Steps of exactly the TTL test the boundary.
-          bench.nowMs += stepMs > 39_000 ? life : stepMs;
+          bench.nowMs += stepMs > 39_000 ? sessionTtlMs : stepMs;
           if (kind === 0) bench.one(command(closeSession, 2, { created: createdMs }));
           else if (kind === 1) bench.entry(expireTables, first);
           else bench.one(first);
@@ -196,10 +196,10 @@ describe('opening', () => {
     const fill = (nowMs: number): number => {
       for (let kept = 0; ; kept++) {
         const next = { ...stamp(name, sequence), createdClusterTimeMs: nowMs };
-        const verdict = table.judge(next, nowMs, false);
+        const verdict = table.check(next, nowMs, false);
         if (verdict !== 'execute') return kept;
         const session = table.enter(next, nowMs, verdict);
-        if (session !== undefined) table.keep(session, sequence, result);
+        if (session !== undefined) table.cacheResult(session, sequence, result);
         sequence++;
         if (sequence > kvLimits.sessionWindow) [name, sequence] = [name + 1, 1];
       }
@@ -207,23 +207,23 @@ describe('opening', () => {
     const openSmall = (nowMs: number): void => {
       const small = { ...stamp(5_000, 1), createdClusterTimeMs: nowMs };
       const session = table.enter(small, nowMs, 'execute');
-      if (session !== undefined) table.keep(session, 1, result);
+      if (session !== undefined) table.cacheResult(session, 1, result);
     };
     openSmall(0);
     const kept = fill(0);
-    expect(table.judge(stamp(5_000, 2), 0, false)).toBe('execute');
+    expect(table.check(stamp(5_000, 2), 0, false)).toBe('execute');
     expect(kept * 96).toBeGreaterThan(kvLimits.sessionTableBytesMax * 0.99);
     expect(kept * 96).toBeLessThanOrEqual(kvLimits.sessionTableBytesMax);
-    expect(table.judge(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
-    expect(table.judge(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
-    expect(table.judge(stamp(name, sequence), 0, true)).toBe('execute');
+    expect(table.check(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
+    expect(table.check(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
+    expect(table.check(stamp(name, sequence), 0, true)).toBe('execute');
     table.enter(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
-    expect(table.judge(stamp(name, sequence), 0, false)).toBe('execute');
-    table.expire(life, new Hash64());
+    expect(table.check(stamp(name, sequence), 0, false)).toBe('execute');
+    table.expire(sessionTtlMs, new Hash64());
     expect(table.size).toBe(0);
     [name, sequence] = [0, 1];
-    openSmall(life);
-    expect(fill(life)).toBe(kept);
+    openSmall(sessionTtlMs);
+    expect(fill(sessionTtlMs)).toBe(kept);
   });
 });
 
@@ -233,12 +233,12 @@ describe('ending', () => {
     bench.one(command(put('a', '1'), 1));
     bench.nowMs = 50_000;
     bench.one(command(put('a', '1'), 1));
-    expect(bench.machine.nextDeadlineMs).toBeLessThanOrEqual(50_000 + life);
-    bench.nowMs = 50_000 + life - 1;
+    expect(bench.machine.nextDeadlineMs).toBeLessThanOrEqual(50_000 + sessionTtlMs);
+    bench.nowMs = 50_000 + sessionTtlMs - 1;
     bench.one(expireTables);
     expect(bench.machine.sizeOf('sessions')).toBe(1);
-    expect(bench.machine.nextDeadlineMs).toBe(50_000 + life);
-    bench.nowMs = 50_000 + life;
+    expect(bench.machine.nextDeadlineMs).toBe(50_000 + sessionTtlMs);
+    bench.nowMs = 50_000 + sessionTtlMs;
     bench.one(expireTables);
     expect(bench.machine.sizeOf('sessions')).toBe(0);
     expect(bench.machine.nextDeadlineMs).toBeUndefined();
@@ -249,7 +249,7 @@ describe('ending', () => {
   it('does not happen without the expiry command, however late', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
-    bench.nowMs = 10 * life;
+    bench.nowMs = 10 * sessionTtlMs;
     expect(bench.one(command(put('a', '2'), 2)).code).toBe('OK');
   });
 
@@ -257,9 +257,9 @@ describe('ending', () => {
     const bench = new Bench();
     const late = command(put('a', '1'), 1, { created: 40_000 });
     bench.one(late);
-    bench.nowMs = life;
+    bench.nowMs = sessionTtlMs;
     expect(bench.entry(expireTables, late)[1]).toMatchObject({ code: 'OK', revision: 1 });
-    bench.nowMs = 3 * life;
+    bench.nowMs = 3 * sessionTtlMs;
     expect(bench.entry(expireTables, late)[1]?.code).toBe('SESSION_EXPIRED');
     expect(bench.machine.revision).toBe(1);
   });
@@ -274,8 +274,8 @@ describe('ending', () => {
     for (const sequence of [1, 2, 3, 4]) {
       expect(bench.one(command(put('a', 'x'), sequence)).code).toBe('SESSION_EXPIRED');
     }
-    expect(bench.machine.nextDeadlineMs).toBe(life);
-    bench.nowMs = life;
+    expect(bench.machine.nextDeadlineMs).toBe(sessionTtlMs);
+    bench.nowMs = sessionTtlMs;
     bench.one(expireTables);
     bench.write();
     expect([...bench.store.records.keys()].filter((key) => key.startsWith('S/'))).toEqual([]);
@@ -285,7 +285,7 @@ describe('ending', () => {
   it('by closing removes an old session at once', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
-    bench.nowMs = life;
+    bench.nowMs = sessionTtlMs;
     bench.one(command(closeSession, 2));
     expect(bench.machine.nextDeadlineMs).toBeUndefined();
     expect(bench.one(command(put('a', 'x'), 1)).code).toBe('SESSION_EXPIRED');
@@ -318,7 +318,7 @@ describe('session records', () => {
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
     const session = table.enter(stamp, 0, 'execute');
     if (session === undefined) throw new Error('not opened');
-    table.keep(session, 1, { code: 'OK', revision: 1, count: 0 });
+    table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     const record = sessionRecord.encode(session);
     const decode = (bytes: Uint8Array): Session => sessionRecord.decode(sessionKey(id), bytes);
     expect(decode(record)).toEqual(session);

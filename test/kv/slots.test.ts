@@ -26,9 +26,9 @@ import {
   put,
   sessionId,
 } from './helpers.js';
-import { runLeg } from './snapshot-source.js';
+import { runTransfer } from './snapshot-source.js';
 
-const life = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionLifeMs;
 const write = put('k', 'v');
 
 /** The claim that a client sends once it knows its session's slot. */
@@ -80,14 +80,14 @@ describe('a slot', () => {
   it('is freed when its session closes or expires, and the lowest is assigned first', () => {
     const bench = new Bench();
     open(bench, 'expires');
-    bench.nowMs = life - 1;
+    bench.nowMs = sessionTtlMs - 1;
     const [, closes] = [open(bench, 'stays'), open(bench, 'closes'), open(bench, 'stays too')];
     expect(bench.one(bySlot(closes, 2, closeSession)).code).toBe('OK');
-    bench.nowMs = life;
+    bench.nowMs = sessionTtlMs;
     bench.one(expireTables);
     expect(['a', 'b', 'c'].map((session) => open(bench, session).slot)).toEqual([0, 2, 4]);
     // The closed session is removed only now, without freeing the slot of another.
-    bench.nowMs = 2 * life - 1;
+    bench.nowMs = 2 * sessionTtlMs - 1;
     bench.one(expireTables);
     expect(bench.one(bySlot(claimIn(bench, 'b'), 2)).code).toBe('OK');
     expect(['d', 'e', 'f'].map((session) => open(bench, session).slot)).toEqual([1, 3, 5]);
@@ -97,7 +97,7 @@ describe('a slot', () => {
     const bench = new Bench();
     const before = open(bench, 'one');
     bench.one(bySlot(before, 2));
-    bench.nowMs = life;
+    bench.nowMs = sessionTtlMs;
     bench.one(expireTables);
     expect(bench.one(bySlot(before, 2)).code).toBe('SESSION_EXPIRED');
     const now = open(bench, 'one');
@@ -149,13 +149,13 @@ describe('a slot', () => {
     const installed = new Bench();
     const limits = { bytesMax: 100, recordsMax: 2 };
     installed.store = new FakeStore();
-    expect(runLeg(installed.store, { source: source.store, chunksMax: Infinity, limits })).toBe(true);
+    expect(runTransfer(installed.store, { source: source.store, chunksMax: Infinity, limits })).toBe(true);
     installed.machine = openMachine(installed.store);
     const claim = claimIn(running, 'c');
     const hashes = [running, restarted, installed].map((bench) => {
       expect(['x', 'y', 'z'].map((session) => open(bench, session).slot)).toEqual([1, 3, 5]);
       expect(bench.one(bySlot(claim, 2)).code).toBe('OK');
-      bench.nowMs = life;
+      bench.nowMs = sessionTtlMs;
       bench.one(expireTables);
       return bench.machine.stateHash;
     });
@@ -183,7 +183,7 @@ describe('a slot', () => {
 });
 
 describe('the format level of slots', () => {
-  function formedBelow(): Bench {
+  function bootstrappedBelow(): Bench {
     const bench = new Bench();
     bench.machine = machineOf(bench.store);
     bench.machine.load(() => undefined);
@@ -195,7 +195,7 @@ describe('the format level of slots', () => {
   }
 
   it('leaves hashes and records below it the same as in the previous version', () => {
-    const bench = formedBelow();
+    const bench = bootstrappedBelow();
     bench.write();
     expect(bench.machine.stateHash).toBe('e6b0cb292209499f');
     const record = defined(bench.store.records.get(sessionKey(sessionId('old'))), 'the record');
@@ -205,7 +205,7 @@ describe('the format level of slots', () => {
   });
 
   it('gives no slot to older sessions, which continue by id', () => {
-    const bench = formedBelow();
+    const bench = bootstrappedBelow();
     bench.one({ kind: 'raiseFormat', level: commandLevels.sessionSlot });
     for (const sequence of [1, 2]) {
       expect(bench.one(command(write, sequence, { session: 'old' }))).toMatchObject({ revision: sequence });
@@ -226,14 +226,14 @@ describe('a session with a slot', () => {
     const table = new SessionTable();
     const epoch = { epochIndex: 2 ** 40, epochPosition: 3 };
     const session = defined(table.enter(stamp, 0, 'execute', 'ada', epoch), 'the session');
-    table.keep(session, 1, { code: 'OK', revision: 1, count: 0 });
+    table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     return { ...session, claim: { ...defined(session.claim, 'its slot'), ...changes } };
   }
 
   it('has slot and epoch in the state hash', () => {
     const hashes = [{}, { slot: 1 }, { epochIndex: 1 }, { epochPosition: 1 }].map((changes) => {
       const effects = new Hash64();
-      new SessionTable().note(sessionOf('one', changes), 1, effects);
+      new SessionTable().hashState(sessionOf('one', changes), 1, effects);
       return effects.words().join();
     });
     expect(new Set(hashes).size).toBe(4);

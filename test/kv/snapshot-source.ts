@@ -9,9 +9,9 @@ import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import {
   appliedKey,
   decodeApplied,
-  nothingRemoved,
-  placeOf,
-  type RemovalRecord,
+  noGcProgress,
+  positionOf,
+  type GcProgress,
 } from '../../src/kv/records/schema.js';
 import { SnapshotReader, type ChunkLimits, type ViewState } from '../../src/kv/snapshot/reader.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
@@ -21,7 +21,7 @@ import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StoreOperation, StoreRecord } from '../../src/kv/store.js';
 import { FakeStore } from './fake-store.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
-import { keptRecords } from '../../src/sim/checkers/raft/kept-records.js';
+import { retainedRecords } from '../../src/sim/checkers/raft/retained-records.js';
 import { openMachine, sessionId } from './helpers.js';
 
 const keys = ['', 'a', 'a\x00', 'ab', 'b', '\xff', '\xff\xff'];
@@ -119,7 +119,7 @@ export function storeOf(
   const writeGroup = (): void => {
     const operations = machine.freeze();
     if (operations === undefined) return;
-    store.writeBatch(operations, () => machine.writeResolved());
+    store.writeBatch(operations, () => machine.flushCompleted());
     store.drain();
   };
   for (const entry of entries) {
@@ -144,16 +144,16 @@ export function dump(store: FakeStore): string[] {
   const applied = store.records.get(appliedKey);
   const revision = applied === undefined ? Infinity : decodeApplied(applied).revision;
   const records = [...store.records]
-    .filter(([key]) => (placeOf(key)?.revision ?? 0) <= revision)
+    .filter(([key]) => (positionOf(key)?.revision ?? 0) <= revision)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => ({ key, value }));
-  return keptRecords(records).map(
+  return retainedRecords(records).map(
     ({ key, value }) => `${JSON.stringify(key)} ${Buffer.from(value).toString('hex')}`,
   );
 }
 
 /** A writer that resumes from the store's contents, or starts over. */
-export function prepared(store: FakeStore, removal: RemovalRecord = nothingRemoved): SnapshotWriter {
+export function prepared(store: FakeStore, removal: GcProgress = noGcProgress): SnapshotWriter {
   let failure: Error | undefined;
   let writer: SnapshotWriter | undefined;
   prepareStaging(store, { removal, software: thisSoftware, kinds: tableKinds }, (error, found) => {
@@ -194,7 +194,7 @@ export function eachChunk(
   }
 }
 
-export interface Leg {
+export interface Transfer {
   readonly source: FakeStore;
   /** Stops after this many chunks; the staging store is then as a crash leaves it. */
   readonly chunksMax: number;
@@ -210,7 +210,7 @@ export function readerOf(source: FakeStore, limits: ChunkLimits, kinds = tableKi
 }
 
 /** Runs one transfer into `staging`, and returns whether it completed. */
-export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): boolean {
+export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: Transfer): boolean {
   const reader = new SnapshotReader(source.openView(), limits, tableKinds);
   let found: ViewState | undefined;
   reader.readApplied((error, state) => {
@@ -221,8 +221,8 @@ export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): 
   const { applied, record, removal } = defined(found, 'the applied record');
   const writer = prepared(staging, removal);
   // A sender whose store is behind the receiver's waits until it has caught up.
-  if (writer.place.revision > applied.revision) return false;
-  reader.beginHistory(writer.place);
+  if (writer.position.revision > applied.revision) return false;
+  reader.beginHistory(writer.position);
   let chunks = 0;
   const write = (operations: readonly StoreOperation[]): boolean => {
     if (chunks >= chunksMax) {
@@ -256,7 +256,7 @@ export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): 
 /** Every record of history in a store, ascending. */
 export function historyOf(store: FakeStore): StoreRecord[] {
   return [...store.records]
-    .filter(([key]) => placeOf(key) !== undefined)
+    .filter(([key]) => positionOf(key) !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => ({ key, value }));
 }

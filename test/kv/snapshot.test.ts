@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { defined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';
-import { sealRecord } from '../../src/kv/records/record-check.js';
+import { writeChecksum } from '../../src/kv/records/checksum.js';
 import {
   appliedKey,
   decodeApplied,
@@ -36,7 +36,7 @@ import {
   entriesOf,
   historyOf,
   prepared,
-  runLeg,
+  runTransfer,
   storeOf,
   writeTo,
   readerOf,
@@ -97,7 +97,7 @@ describe('a snapshot', () => {
           const applied = entries.slice(0, 1 + (leg.entries % entries.length));
           const endsGroup = (index: number): boolean => groups[(index + at) % groups.length] ?? false;
           const source = storeOf(applied, endsGroup, (index) => (index % 2) * leg.removals);
-          if (runLeg(staging, { ...leg, source })) expect(dump(staging)).toEqual(dump(source));
+          if (runTransfer(staging, { ...leg, source })) expect(dump(staging)).toEqual(dump(source));
           staging = staging.crash(false);
         }
         const source = storeOf(
@@ -105,7 +105,7 @@ describe('a snapshot', () => {
           (index) => groups[index % groups.length] ?? false,
           () => legs.length,
         );
-        expect(runLeg(staging, { source, chunksMax: Infinity, limits })).toBe(true);
+        expect(runTransfer(staging, { source, chunksMax: Infinity, limits })).toBe(true);
         expect(dump(staging)).toEqual(dump(source));
         expect(dump(source)).toEqual(dump(storeOf(entries, () => true)));
       },
@@ -140,7 +140,7 @@ describe('a snapshot', () => {
     prepared(staging);
     for (const [key, value] of bench.store.records) if (key.startsWith('V/')) staging.records.set(key, value);
     const source = compactedSource();
-    expect(runLeg(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
     expect(historyOf(staging)).toEqual(historyOf(source));
   });
 
@@ -151,7 +151,7 @@ describe('a snapshot', () => {
     const staging = new FakeStore();
     writeTo(staging, prepared(staging).takeHistory(historyOf(bench.store).slice(0, 1)));
     const source = compactedSource();
-    expect(runLeg(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
     expect(historyOf(staging)).toEqual(historyOf(source));
   });
 
@@ -163,13 +163,13 @@ describe('a snapshot', () => {
         const staging = new FakeStore();
         const writer = prepared(staging);
         const oldReader = readerOf(first, limits);
-        oldReader.beginHistory(writer.place);
+        oldReader.beginHistory(writer.position);
         eachChunk(first, oldReader, (records) => {
           writeTo(staging, writer.takeHistory(records));
           return true;
         });
         const reader = readerOf(newest, limits);
-        reader.beginHistory(writer.place);
+        reader.beginHistory(writer.position);
         eachChunk(newest, reader, (records) => {
           writeTo(staging, writer.takeHistory(records));
           return true;
@@ -192,12 +192,12 @@ describe('a snapshot', () => {
     bench.run(deleteRange('', undefined));
     bench.write();
     const staging = new FakeStore();
-    expect(runLeg(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
     bench.run(put('a', '2'));
     bench.write();
-    expect(prepared(staging).place).toEqual({ revision: 2, sub: 0 });
+    expect(prepared(staging).position).toEqual({ revision: 2, sub: 0 });
     expect(staging.records.has(appliedKey)).toBe(false);
-    expect(runLeg(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
     expect(dump(staging)).toEqual(dump(bench.store));
   });
 
@@ -206,7 +206,7 @@ describe('a snapshot', () => {
     bench.entry();
     bench.write();
     const staging = new FakeStore();
-    expect(runLeg(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source: bench.store, chunksMax: Infinity, limits: wide })).toBe(true);
     expect([...staging.records.keys()]).toEqual([appliedKey]);
   });
 
@@ -214,9 +214,9 @@ describe('a snapshot', () => {
     const source = sampleStore();
     const staging = new FakeStore();
     // With one record per batch, the tombstone is already stored when the key is recreated.
-    expect(runLeg(staging, { source, chunksMax: Infinity, limits: { bytesMax: 1, recordsMax: 1 } })).toBe(
-      true,
-    );
+    expect(
+      runTransfer(staging, { source, chunksMax: Infinity, limits: { bytesMax: 1, recordsMax: 1 } }),
+    ).toBe(true);
     expect(staging.records.has(liveKey('a'))).toBe(true);
     expect(staging.records.has(tombstoneKey('a'))).toBe(false);
     expect(dump(staging)).toEqual(dump(source));
@@ -230,7 +230,7 @@ describe('the writer rejects', () => {
     const records = change(historyOf(sampleStore()));
     const error = errorOf(() => writer.takeHistory(records));
     // Nothing has changed, so the correct records are still accepted.
-    expect(writer.place).toEqual({ revision: 0, sub: 0 });
+    expect(writer.position).toEqual({ revision: 0, sub: 0 });
     writeTo(staging, writer.takeHistory(historyOf(sampleStore())));
     expect(errorOf(() => writer.takeEnd([])).code).toBe('PROTOCOL');
     writeTo(staging, writer.takeTables(tablesOf(sampleStore())));
@@ -384,7 +384,7 @@ describe('the writer rejects', () => {
     }
     const newer = Uint8Array.from(applied.value);
     newer[3] = 9;
-    sealRecord(Buffer.from(newer.buffer));
+    writeChecksum(Buffer.from(newer.buffer));
     expect(errorOf(() => writer.takeEnd([{ key: appliedKey, value: newer }])).message).toMatch(
       /newer kvorum/,
     );
@@ -424,7 +424,7 @@ describe('the writer rejects', () => {
 describe('a staging store', () => {
   const partOf = (source: FakeStore, chunksMax: number): FakeStore => {
     const staging = new FakeStore();
-    expect(runLeg(staging, { source, chunksMax, limits: { bytesMax: 1, recordsMax: 1 } })).toBe(false);
+    expect(runTransfer(staging, { source, chunksMax, limits: { bytesMax: 1, recordsMax: 1 } })).toBe(false);
     return staging;
   };
 
@@ -445,14 +445,14 @@ describe('a staging store', () => {
   it('holds no sessions and no applied record when a snapshot begins', () => {
     const source = sampleStore();
     const staging = new FakeStore();
-    expect(runLeg(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
     for (let i = 0; i < 200; i++) staging.records.set(sessionKey(sessionId(`left ${i}`)), bytes('x'));
     const again = staging.crash(false);
     prepared(again);
     const names = [...again.records.keys()];
     expect(names.filter((key) => key.startsWith('S/') || key === appliedKey)).toEqual([]);
     expect(names).toContain(stagingKey);
-    expect(runLeg(again, { source, chunksMax: Infinity, limits: wide })).toBe(true);
+    expect(runTransfer(again, { source, chunksMax: Infinity, limits: wide })).toBe(true);
     expect(dump(again)).toEqual(dump(source));
   });
 });

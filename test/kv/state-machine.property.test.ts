@@ -8,19 +8,19 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { ChangeRecord, Command, CommandResult } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { placeOf, subMax } from '../../src/kv/records/schema.js';
+import { positionOf, subMax } from '../../src/kv/records/schema.js';
 import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { actionOf, commandOf, keys, type Action } from './actions.js';
 import { openMachine } from './helpers.js';
-import { Twin, type TwinRange } from './twin.js';
+import { KvModel, type ModelRange } from './model.js';
 
 /** Cache sizes that fit no key, a few keys, and all keys. */
 const cacheBytesOf = fc.constantFrom(0, 1_000, 1_000_000);
 
 class World {
-  readonly twin = new Twin();
+  readonly twin = new KvModel();
   readonly log: EntryToApply[] = [];
   readonly results: (readonly CommandResult[])[] = [];
   readonly hashes: string[] = [];
@@ -88,7 +88,7 @@ class World {
   private checkHistory(): void {
     const { compactedRevision, history } = this.twin;
     const kept = [...this.store.records.keys()]
-      .map((key) => placeOf(key)?.revision ?? Infinity)
+      .map((key) => positionOf(key)?.revision ?? Infinity)
       .filter((revision) => revision <= compactedRevision);
     const expected = [...(history[compactedRevision]?.values() ?? [])].map(({ modRevision }) => modRevision);
     const ascending = (a: number, b: number): number => a - b;
@@ -171,12 +171,12 @@ class World {
   }
 
   private applied(entry: EntryToApply, results: readonly CommandResult[]): void {
-    const { machine, twin } = this;
-    if (entry.index > twin.appliedIndex) {
-      this.results[entry.index] = twin.apply(entry);
+    const { machine, twin: model } = this;
+    if (entry.index > model.appliedIndex) {
+      this.results[entry.index] = model.apply(entry);
       this.hashes[entry.index] = machine.stateHash;
-      expect(machine.clusterTimeMs).toBe(twin.clusterTimeMs);
-      expect(machine.wallTimeMs).toBe(twin.wallTimeMs);
+      expect(machine.clusterTimeMs).toBe(model.clusterTimeMs);
+      expect(machine.wallTimeMs).toBe(model.wallTimeMs);
     }
     expect(results).toEqual(this.results[entry.index]);
     expect(machine.stateHash).toBe(this.hashes[entry.index]);
@@ -192,7 +192,7 @@ class World {
     const index = machine.appliedIndex;
     this.store.writeBatch(operations, () => {
       if (generation !== this.generation) return;
-      machine.writeResolved();
+      machine.flushCompleted();
       expect(machine.durableAppliedIndex).toBe(index);
       this.writing = false;
     });
@@ -219,7 +219,7 @@ class World {
   }
 
   /** Whether a read was correctly rejected because its revision is compacted. */
-  private isForgotten(revision: number, error: Error | undefined): boolean {
+  private isCompacted(revision: number, error: Error | undefined): boolean {
     if (error === undefined) return false;
     expect(KvorumError.is(error, 'COMPACTED')).toBe(true);
     expect(revision).toBeLessThan(this.machine.compactedRevision);
@@ -227,7 +227,7 @@ class World {
     return true;
   }
 
-  private range(query: TwinRange, revision: number, keysOnly: boolean): void {
+  private range(query: ModelRange, revision: number, keysOnly: boolean): void {
     const asked = this.asked(revision);
     if (asked === undefined) return;
     const { generation } = this;
@@ -237,7 +237,7 @@ class World {
     this.machine.range({ ...query, keysOnly, revision: asked, ...limits }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
-      if (this.isForgotten(at, error)) return;
+      if (this.isCompacted(at, error)) return;
       const limit = Math.min(query.limit, 5);
       // A read at the current revision restarts if that revision is compacted meanwhile.
       const shown = asked === 0 ? page.revision : at;
@@ -260,7 +260,7 @@ class World {
     this.machine.count({ start, end, revision: asked }, (error, counted) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
-      if (this.isForgotten(at, error)) return;
+      if (this.isCompacted(at, error)) return;
       const shown = asked === 0 ? counted.revision : at;
       expect(shown).toBeGreaterThanOrEqual(at);
       const all = this.twin.range({ start, end, limit: 1_000, reverse: false }, shown);
@@ -270,15 +270,15 @@ class World {
   }
 
   /** The model's changes of a key, as far as they are not compacted. */
-  private changesOf(key: string, after: number, through: number): ToldChange[] {
+  private changesOf(key: string, after: number, through: number): ReportedChange[] {
     const { history } = this.twin;
-    const told: ToldChange[] = [];
+    const reported: ReportedChange[] = [];
     for (let revision = after + 1; revision <= through; revision++) {
       const [before, now] = [history[revision - 1]?.get(key), history[revision]?.get(key)];
       if (before?.modRevision === now?.modRevision) continue;
-      told.push({ key, revision, value: now === undefined ? undefined : plain(now.value) });
+      reported.push({ key, revision, value: now === undefined ? undefined : plain(now.value) });
     }
-    return told;
+    return reported;
   }
 
   private keyHistory(key: string, revision: number): void {
@@ -291,17 +291,17 @@ class World {
     this.machine.keyHistory({ key, revision: asked, limit: 4, bytesMax: 1_000 }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
-      if (this.isForgotten(at, error)) return;
+      if (this.isCompacted(at, error)) return;
       const all = this.changesOf(key, 0, at).reverse();
       // Compaction may have come at any time while it was read.
-      const told = Array.from({ length: this.machine.compactedRevision - compacted + 1 }, (_, more) => {
+      const reported = Array.from({ length: this.machine.compactedRevision - compacted + 1 }, (_, more) => {
         const last = all.findIndex((change) => change.revision <= compacted + more);
         // History ends with the version that was live at the compacted revision.
         const isGone = last >= 0 && all[last]?.value === undefined;
         const kept = last < 0 ? all : all.slice(0, isGone ? last : last + 1);
         return { changes: kept.slice(0, 4), more: kept.length > 4 };
       });
-      expect(told).toContainEqual({ changes: page.changes.map(toldOf), more: page.more });
+      expect(reported).toContainEqual({ changes: page.changes.map(reportedOf), more: page.more });
     });
   }
 
@@ -315,14 +315,14 @@ class World {
     this.machine.changes({ ...query, limit: 1_000, bytesMax: 1_000_000 }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
-      if (this.isForgotten(after, error)) return;
+      if (this.isCompacted(after, error)) return;
       const isWithin = (key: string): boolean =>
         key >= span.start && (span.end === undefined || key < span.end);
       const changed = [...this.twin.lastWrites.keys()].filter(isWithin);
       const expected = changed.flatMap((key) => this.changesOf(key, after, at));
-      const inOrder = (a: ToldChange, b: ToldChange): number =>
+      const inOrder = (a: ReportedChange, b: ReportedChange): number =>
         a.revision - b.revision || (a.key < b.key ? -1 : 1);
-      expect(page.changes.map(toldOf).sort(inOrder)).toEqual(expected.sort(inOrder));
+      expect(page.changes.map(reportedOf).sort(inOrder)).toEqual(expected.sort(inOrder));
       const places = page.changes.map(({ modRevision, sub }) => modRevision * 2 ** 20 + sub);
       expect(places).toEqual([...places].sort((a, b) => a - b));
       expect(page).toMatchObject({ revision: at, more: false });
@@ -343,9 +343,9 @@ class World {
   }
 
   private checkWhole(): void {
-    const { machine, twin } = this;
-    expect(machine.revision).toBe(twin.revision);
-    for (let revision = 1; revision <= twin.revision; revision++) {
+    const { machine, twin: model } = this;
+    expect(machine.revision).toBe(model.revision);
+    for (let revision = 1; revision <= model.revision; revision++) {
       for (const key of keys) this.get(key, revision);
       this.range({ start: '', end: undefined, limit: 5, reverse: false }, revision, false);
       this.count('', undefined, revision);
@@ -354,26 +354,26 @@ class World {
     expect(this.readsOpen).toBe(0);
     const content = new ContentHash();
     for (const { key, value, createRevision, modRevision, version, leaseId } of defined(
-      twin.history[twin.revision],
+      model.history[model.revision],
       'the newest records',
     ).values()) {
       content.add(...hashRecord(key, value, createRevision, modRevision, version, leaseId));
     }
     expect(machine.contentHash).toBe(hashHex(content.high, content.low));
-    const open = [...twin.sessions.values()].filter((session) => !session.closed);
+    const open = [...model.sessions.values()].filter((session) => !session.closed);
     expect(machine.sizeOf('sessions')).toBe(open.length);
     this.checkLeases();
     const bound = machine.nextDeadlineMs;
-    const first = twin.firstDeadline();
+    const first = model.firstDeadline();
     expect(bound === undefined).toBe(first === undefined);
     if (bound !== undefined && first !== undefined) expect(bound).toBeLessThanOrEqual(first);
-    for (const times of twin.executions.values()) expect(times).toBe(1);
+    for (const times of model.executions.values()) expect(times).toBe(1);
   }
 
   private checkLeases(): void {
-    const { machine, twin } = this;
-    const records = [...(twin.history[twin.revision]?.values() ?? [])];
-    const expected = [...twin.leases].map(([id, { ttlMs, deadlineMs, owner }]) => {
+    const { machine, twin: model } = this;
+    const records = [...(model.history[model.revision]?.values() ?? [])];
+    const expected = [...model.leases].map(([id, { ttlMs, deadlineMs, owner }]) => {
       const keys = records.filter(({ leaseId }) => leaseId === id).map(({ key }) => key);
       return { id, ttlMs, deadlineMs, owner, keys: keys.sort() };
     });
@@ -386,18 +386,18 @@ class World {
     expect(found).toEqual(expected.sort((a, b) => a.id - b.id));
     const deadlines = expected.map(({ deadlineMs }) => deadlineMs);
     const earliest = deadlines.length === 0 ? undefined : Math.min(...deadlines);
-    expect(machine.nextLeaseDeadlineMs(twin.clusterTimeMs + 1e9)).toBe(earliest);
+    expect(machine.nextLeaseDeadlineMs(model.clusterTimeMs + 1e9)).toBe(earliest);
   }
 }
 
-interface ToldChange {
+interface ReportedChange {
   readonly key: string;
   readonly revision: number;
   /** `undefined`: deleted. */
   readonly value: unknown;
 }
 
-function toldOf({ key, modRevision, value, deleted }: ChangeRecord): ToldChange {
+function reportedOf({ key, modRevision, value, deleted }: ChangeRecord): ReportedChange {
   return { key, revision: modRevision, value: deleted ? undefined : plain(value) };
 }
 
@@ -470,7 +470,7 @@ class Replica {
 
   write(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.writeResolved());
+    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
     this.store.drain();
   }
 }

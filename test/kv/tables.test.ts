@@ -8,9 +8,9 @@ import type { Hash64 } from '../../src/base/hash.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
-import { isSealed, sealRecord } from '../../src/kv/records/record-check.js';
+import { hasValidChecksum, writeChecksum } from '../../src/kv/records/checksum.js';
 import type { RecordKind } from '../../src/kv/records/record-kind.js';
-import { appliedKey, corrupt, decodeApplied, nothingRemoved } from '../../src/kv/records/schema.js';
+import { appliedKey, corrupt, decodeApplied, noGcProgress } from '../../src/kv/records/schema.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
@@ -28,10 +28,10 @@ const tickRecord: RecordKind<number> = {
   encode: (count) => {
     const bytes = Buffer.alloc(8);
     bytes.writeUInt32BE(count, 0);
-    return sealRecord(bytes);
+    return writeChecksum(bytes);
   },
   decode: (storeKey, record) => {
-    if (record.length !== 8 || !isSealed(record)) throw corrupt(storeKey, 'is no tick');
+    if (record.length !== 8 || !hasValidChecksum(record)) throw corrupt(storeKey, 'is no tick');
     return asBuffer(record).readUInt32BE(0);
   },
 };
@@ -52,7 +52,7 @@ class TickTable implements ReplicatedTable {
     return this.next * 100;
   }
 
-  get groupBytes(): number {
+  get flushBytes(): number {
     return 1_000 * this.touched.size;
   }
 
@@ -148,7 +148,7 @@ function tick(machine: StateMachine, count: number, between: () => void = () => 
 function write(store: FakeStore, machine: StateMachine): void {
   const operations = machine.freeze();
   if (operations === undefined) return;
-  store.writeBatch(operations, () => machine.writeResolved());
+  store.writeBatch(operations, () => machine.flushCompleted());
   store.drain();
 }
 
@@ -158,7 +158,7 @@ const tablesHash = (store: FakeStore): string => {
 };
 
 /** A snapshot without garbage-collected history. */
-const whole = { removal: nothingRemoved, software: thisSoftware };
+const whole = { removal: noGcProgress, software: thisSoftware };
 
 describe('a table of the registry', () => {
   it('is flushed, counts towards the flush size, and is loaded page by page at startup', () => {
@@ -251,7 +251,7 @@ describe('a table of the registry', () => {
     expect(staging.records.has(keyOf(77))).toBe(false);
     writeTo(staging, taken.takeHistory(historyOf(source)));
     const reader = readerOf(source, { bytesMax: 60, recordsMax: 2 }, kinds);
-    reader.beginHistory(taken.place);
+    reader.beginHistory(taken.position);
     eachChunk(source, reader, () => true);
     reader.beginTables();
     const folders: string[] = [];

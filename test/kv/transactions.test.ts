@@ -6,17 +6,17 @@ import { describe, expect, it } from 'vitest';
 import {
   kvLimits,
   type Compare,
-  type KeptResult,
+  type CachedResult,
   type KeyRecord,
   type MutateStep,
   type TransactionOperation,
   type TransactionStep,
 } from '../../src/kv/commands.js';
-import { keyWrittenTwice } from '../../src/kv/operations/transactions/written-once.js';
-import { readOutcome, readTransaction, type Reading } from '../../src/kv/reading/transactions.js';
+import { findDuplicateWrite } from '../../src/kv/operations/transactions/duplicate-writes.js';
+import { readStepResults, readTransaction, type Reading } from '../../src/kv/reading/transactions.js';
 import { iterations } from '../iterations.js';
 import { Bench, bytes, command, del, deleteRange, put, text } from './helpers.js';
-import { runTransaction, transactionOf } from './twin-transactions.js';
+import { runTransaction, transactionOf } from './model-transactions.js';
 
 function txn(
   compare: readonly Compare[],
@@ -45,7 +45,7 @@ function readAll<T>(bench: Bench, reading: Reading<T>): T {
 
 function resultsOf(bench: Bench, operation: TransactionOperation, outcome: unknown, bytesMax = 1_000) {
   const readNow = (key: string, revision: number) => bench.machine.getWithin(key, revision, bytesMax);
-  return readAll(bench, readOutcome(operation, outcome as KeptResult, readNow));
+  return readAll(bench, readStepResults(operation, outcome as CachedResult, readNow));
 }
 
 describe('a transaction', () => {
@@ -243,7 +243,7 @@ describe('steps of random transactions', () => {
         const lastWrites = new Map<string, number>();
         let records = new Map<string, KeyRecord>();
         for (const operation of operations) {
-          expect(keyWrittenTwice(operation)).toBeUndefined();
+          expect(findDuplicateWrite(operation)).toBeUndefined();
           const { revision } = bench.machine;
           const past = { revision, lastWrites, compactedRevision: 0, leases: new Map([[1, {}]]) };
           const expected = runTransaction(operation, records, past);
@@ -352,7 +352,7 @@ describe('a key written twice', () => {
     ['keys that are made of one prefix', txn([], [stamp('a'), stamp('a'), stamp('ab')]), undefined],
     ['two deletes', txn([], [step(del('a')), step(deleteRange('', undefined))]), undefined],
   ])('%s', (_name, operation, key) => {
-    expect(keyWrittenTwice(operation)).toBe(key);
+    expect(findDuplicateWrite(operation)).toBe(key);
   });
 
   it('is detected exactly when two steps on one path conflict', () => {
@@ -367,7 +367,7 @@ describe('a key written twice', () => {
     const nested = fc.tuple(writes, writes).map(([success, failure]) => txn([], success, failure));
     const steps = fc.array(fc.oneof({ arbitrary: write, weight: 3 }, nested), { maxLength: 6 });
     const isFound = (success: TransactionStep[]): boolean =>
-      (keyWrittenTwice(txn([], success)) !== undefined) === waysOf(success).some(hasClash);
+      (findDuplicateWrite(txn([], success)) !== undefined) === pathsOf(success).some(hasClash);
     fc.assert(fc.property(steps, isFound), { numRuns: iterations(3_000) });
   });
 
@@ -378,7 +378,7 @@ describe('a key written twice', () => {
     const stamps = numbered((name) => stamp(`log/${name}`));
     const processorUs = (steps: TransactionStep[]): number => {
       const before = process.cpuUsage();
-      expect(keyWrittenTwice(txn([], steps))).toBeUndefined();
+      expect(findDuplicateWrite(txn([], steps))).toBeUndefined();
       return process.cpuUsage(before).user;
     };
     // 25 million comparisons of these take seconds.
@@ -386,10 +386,10 @@ describe('a key written twice', () => {
   });
 });
 
-function waysOf(steps: readonly TransactionStep[]): TransactionStep[][] {
+function pathsOf(steps: readonly TransactionStep[]): TransactionStep[][] {
   return steps.reduce<TransactionStep[][]>(
     (ways, one) => {
-      const next = one.kind === 'transaction' ? [...waysOf(one.success), ...waysOf(one.failure)] : [[one]];
+      const next = one.kind === 'transaction' ? [...pathsOf(one.success), ...pathsOf(one.failure)] : [[one]];
       return ways.flatMap((way) => next.map((rest) => [...way, ...rest]));
     },
     [[]],

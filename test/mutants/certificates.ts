@@ -3,7 +3,7 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const security = 'transport/security.ts';
+const security = 'transport/tls-policy.ts';
 const client = 'client/links/tls.ts';
 const ofNodes = (name: string): KillingTest => ({ file: 'test/transport/tls.test.ts', name });
 const ofClients = (name: string): KillingTest => ({ file: 'test/client/tls.test.ts', name });
@@ -49,7 +49,9 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS7',
     name: 'a connection verified for one role is admitted in the other',
     test: ofNodes('is refused, in words: a user at the door of members'),
-    edits: [{ file: 'transport/listener.ts', find: 'proven?.as !== kind', replace: 'proven === undefined' }],
+    edits: [
+      { file: 'transport/listener.ts', find: 'verified?.as !== kind', replace: 'verified === undefined' },
+    ],
   },
   {
     id: 'TLS8',
@@ -58,8 +60,8 @@ export const certificateMutants: readonly Mutant[] = [
     edits: [
       {
         file: security,
-        find: 'return judge(leaf, this.policy.rules, ',
-        replace: 'return judge(leaf, { ...this.policy.rules, denied: new Set() }, ',
+        find: 'return verifyCertificate(leaf, this.policy.rules, ',
+        replace: 'return verifyCertificate(leaf, { ...this.policy.rules, denied: new Set() }, ',
       },
     ],
   },
@@ -97,7 +99,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS12',
     name: 'a node sends data before it has verified the dialed peer',
     test: ofNodes('hears nothing of it: a node of another cluster'),
-    edits: [{ file: security, find: 'this.judgeDialed(socket, peerId);', replace: '' }],
+    edits: [{ file: security, find: 'this.verifyOutbound(socket, peerId);', replace: '' }],
   },
   {
     id: 'TLS13',
@@ -139,7 +141,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS18',
     name: 'a connection stays open after its certificate is denied',
     test: ofNodes('gets no further response: a name that is denied'),
-    edits: [{ file: security, find: 'judge(leaf, rules, chain);', replace: '' }],
+    edits: [{ file: security, find: 'verifyCertificate(leaf, rules, chain);', replace: '' }],
   },
   {
     id: 'TLS19',
@@ -196,7 +198,7 @@ export const certificateMutants: readonly Mutant[] = [
     edits: [
       {
         file: client,
-        find: 'checkServerIdentity(host, shown.toLegacyObject()) === undefined',
+        find: 'checkServerIdentity(host, peerCertificate.toLegacyObject()) === undefined',
         replace: 'true',
       },
     ],

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const verdict = 'client/engine/verdict.ts';
+const verdict = 'client/engine/retry-policy.ts';
 const engine = 'client/engine/engine.ts';
 const attempt = 'client/transactions/attempt.ts';
 const shared = 'client/leases/shared-leases.ts';
@@ -69,7 +69,7 @@ export const clientCallMutants: readonly Mutant[] = [
       file: atomicity,
       name: 'a function that blocks the event loop beyond the deadline commits nothing',
     },
-    edits: [{ file: attempt, find: 'if (leftMs <= 0) patience.stop(this.call.timedOut());', replace: '' }],
+    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.call.timedOut());', replace: '' }],
   },
   {
     id: 'CC7',
@@ -79,7 +79,7 @@ export const clientCallMutants: readonly Mutant[] = [
       {
         file: 'client/transactions/transact.ts',
         find: 'await attempt.commit(isLast)',
-        replace: 'await patience.race(attempt.commit(isLast))',
+        replace: 'await waitScope.race(attempt.commit(isLast))',
       },
     ],
   },

@@ -3,8 +3,8 @@
 
 import type { Mutant } from './mutant.js';
 
-const change = 'kv/change.ts';
-const removal = 'kv/removal.ts';
+const change = 'kv/write-txn.ts';
+const removal = 'kv/gc.ts';
 
 export const compactionMutants: readonly Mutant[] = [
   {
@@ -22,7 +22,7 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K2',
     name: 'a key still links to compacted versions',
     test: {
-      file: 'test/kv/milestones.test.ts',
+      file: 'test/kv/skip-list.test.ts',
       name: 'writes no links to compacted versions, which other replicas may have removed',
     },
     edits: [
@@ -39,8 +39,9 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'new Removal(store, () => this.durableCompactedRevision);',
-        replace: 'new Removal(store, () => Math.max(this.compactedRevision, this.durableCompactedRevision));',
+        find: 'new GarbageCollector(store, () => this.durableCompactedRevision);',
+        replace:
+          'new GarbageCollector(store, () => Math.max(this.compactedRevision, this.durableCompactedRevision));',
       },
     ],
   },
@@ -59,7 +60,7 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K5',
     name: 'removing a tombstone resurrects its key',
     test: {
-      file: 'test/kv/removal.test.ts',
+      file: 'test/kv/gc.test.ts',
       name: 'collecting a tombstone keeps a later tombstone of the same key',
     },
     edits: [
@@ -116,7 +117,7 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K9',
     name: 'one slice of a removal hides the gaps in history beyond it',
     test: {
-      file: 'test/kv/removal.test.ts',
+      file: 'test/kv/gc.test.ts',
       name: 'a slice never lowers the revision through which history may be missing',
     },
     edits: [

@@ -141,7 +141,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: '      encoder.truncateSuffix(unit.truncateSuffix);\n',
+        find: '      encoder.truncateSuffix(write.truncateSuffix);\n',
         replace: '',
       },
     ],
@@ -153,7 +153,7 @@ export const diskMutants: readonly Mutant[] = [
       file: 'test/storage/wal-crash.test.ts',
       name: 'does not trust what a failed sync left in the page cache',
     },
-    edits: [{ file: recovery, find: '    settle(last.segment, last.batch);\n', replace: '' }],
+    edits: [{ file: recovery, find: '    resyncBatch(last.segment, last.batch);\n', replace: '' }],
   },
   {
     id: 'D4',
@@ -162,7 +162,7 @@ export const diskMutants: readonly Mutant[] = [
     // checksum chain, so they are mistaken for neither that batch nor a later one. Zeroing only stops them
     // from being reported again. D4b does not overwrite them.
     test: {
-      file: 'test/storage/wal-damage.test.ts',
+      file: 'test/storage/wal-corruption.test.ts',
       name: 'truncates and reports any garbage after the last batch',
     },
     edits: [{ file: recovery, find: '      zeroFill(segment.file, from, to);\n', replace: '' }],
@@ -186,7 +186,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: segments,
-        find: "      (next) => defined(made, 'new segment').sync(next),\n",
+        find: "      (next) => defined(created, 'new segment').sync(next),\n",
         replace: '',
       },
     ],
@@ -199,11 +199,11 @@ export const diskMutants: readonly Mutant[] = [
         file: 'server/replica/store-writer.ts',
         find: '    this.writing = true;\n    this.context.store',
         replace:
-          '    this.writing = true;\n    this.context.stateMachine.layers.resolve();\n    this.context.store',
+          '    this.writing = true;\n    this.context.stateMachine.memtables.markFlushed();\n    this.context.store',
       },
       {
         file: 'kv/state-machine.ts',
-        find: '    this.layers.resolve();\n    this.durableIndex',
+        find: '    this.memtables.markFlushed();\n    this.durableIndex',
         replace: '    this.durableIndex',
       },
     ],
@@ -255,7 +255,7 @@ export const diskMutants: readonly Mutant[] = [
         replace:
           '    const last = this.unsynced;\n' +
           '    this.unsynced = undefined;\n' +
-          '    if (last !== undefined && this.dice.chance(0.5)) {\n' +
+          '    if (last !== undefined && this.rng.chance(0.5)) {\n' +
           '      if (batch !== undefined) this.revert(batch);\n' +
           '      this.revert(last);\n' +
           '    } else if (batch !== undefined) this.settle(batch);\n',
@@ -265,7 +265,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D9',
     name: 'a segment is reused without being zeroed',
-    edits: [{ file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' }],
+    edits: [{ file: segments, find: 'overwriteWithZeros(created, next);', replace: 'next(undefined);' }],
     test: {
       file: spares,
       name: 'leave an intact log without old batches after a power cut at any operation',
@@ -275,12 +275,12 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D9b',
     name: 'a reused segment is renamed before its zeros are synced',
     edits: [
-      { file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' },
+      { file: segments, find: 'overwriteWithZeros(created, next);', replace: 'next(undefined);' },
       {
         file: segments,
         find: '        disk.renameSync(temporary, path);\n        disk.syncD',
         replace:
-          '        if (made !== undefined) zeroFill(made, segmentHeaderBytes, header.capacityBytes);\n' +
+          '        if (created !== undefined) zeroFill(created, segmentHeaderBytes, header.capacityBytes);\n' +
           '        disk.renameSync(temporary, path);\n        disk.syncD',
       },
     ],
@@ -320,7 +320,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D9e',
     name: 'spare segments are kept on a nearly full disk',
-    edits: [{ file: segments, find: 'this.isRoomScarce ? 0 : ', replace: '' }],
+    edits: [{ file: segments, find: 'this.isSpaceLow ? 0 : ', replace: '' }],
     test: { file: spares, name: 'are released, and kept again once there is space' },
   },
   {

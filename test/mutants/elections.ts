@@ -34,19 +34,19 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/writer.ts',
-        find: '    if (unit.hardState !== undefined) {\n      const { currentTerm } = unit.hardState;',
+        find: '    if (write.hardState !== undefined) {\n      const { currentTerm } = write.hardState;',
         replace:
           '    if (this.lateVote !== undefined) encoder.hardState(this.lateVote, this.commitIndex);\n' +
           '    this.lateVote = undefined;\n' +
-          '    if (unit.hardState !== undefined) {\n      const { currentTerm } = unit.hardState;',
+          '    if (write.hardState !== undefined) {\n      const { currentTerm } = write.hardState;',
       },
       {
         file: 'storage/wal/writer.ts',
-        find: 'encoder.hardState(unit.hardState, this.commitIndex);\n      this.hardState = unit.hardState;',
+        find: 'encoder.hardState(write.hardState, this.commitIndex);\n      this.hardState = write.hardState;',
         replace:
-          'encoder.hardState({ ...unit.hardState, votedFor: undefined }, this.commitIndex);\n' +
-          '      this.hardState = { ...unit.hardState, votedFor: undefined };\n' +
-          '      this.lateVote = unit.hardState;',
+          'encoder.hardState({ ...write.hardState, votedFor: undefined }, this.commitIndex);\n' +
+          '      this.hardState = { ...write.hardState, votedFor: undefined };\n' +
+          '      this.lateVote = write.hardState;',
       },
     ],
   },
@@ -131,7 +131,7 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: election,
-        find: '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + disksTakeMs(state);\n',
+        find: '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);\n',
         replace: '',
       },
     ],
@@ -164,7 +164,7 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/raft.ts',
-        find: '        state.units.noteOwnWrite(state.now);\n',
+        find: '        state.persistQueue.noteInternalWrite(state.now);\n',
         replace: '',
       },
     ],

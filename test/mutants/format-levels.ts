@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const raise = 'server/front/format-raise.ts';
+const raise = 'server/api/format-upgrade.ts';
 
 export const formatLevelMutants: readonly Mutant[] = [
   {
@@ -21,8 +21,8 @@ export const formatLevelMutants: readonly Mutant[] = [
     name: 'a cluster bootstraps at the level of the node that bootstraps it',
     edits: [
       {
-        file: 'server/life/forming.ts',
-        find: '    const formatLevel = Math.min(own.formatLevelMax, ...heard);\n',
+        file: 'server/lifecycle/bootstrap.ts',
+        find: '    const formatLevel = Math.min(own.formatLevelMax, ...peerEmpty);\n',
         replace: '    const formatLevel = own.formatLevelMax;\n',
       },
     ],
@@ -54,7 +54,7 @@ export const formatLevelMutants: readonly Mutant[] = [
     name: 'a request is accepted although the current format level does not support it',
     edits: [
       {
-        file: 'server/front/level-check.ts',
+        file: 'server/api/level-check.ts',
         find: '  if (needed <= formatLevel) return undefined;\n',
         replace: '  if (needed >= 0) return undefined;\n',
       },

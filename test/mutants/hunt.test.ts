@@ -4,12 +4,12 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { hunt } from './hunt.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
-import { Workshop } from './workshop.js';
+import { MutantBuilds } from './builds.js';
 
 describe('the mutation runner', () => {
-  const workshop = new Workshop();
-  afterAll(() => workshop.remove());
-  const options = { workshop, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
+  const builds = new MutantBuilds();
+  afterAll(() => builds.remove());
+  const options = { workshop: builds, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
   const mutantOf = (id: string): Mutant => mutants.find((mutant) => mutant.id === id) as Mutant;
 
   test('kills a leader that counts itself before its disk has the entry', async () => {

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { assertNever } from '../../src/base/assert.js';
 import { applyMutant, type KillingTest, type Mutant, StaleMutantError } from './mutant.js';
 import { killTests, runTest } from './tests.js';
-import { readSource, type Workshop } from './workshop.js';
+import { readSource, type MutantBuilds } from './builds.js';
 
 export type Verdict = 'killed' | 'survived' | 'stale' | 'failed';
 
@@ -32,7 +32,7 @@ export interface Hunted {
 }
 
 export interface HuntOptions {
-  readonly workshop: Workshop;
+  readonly workshop: MutantBuilds;
   readonly firstSeed: number;
   readonly seedsMax: number;
   /** A seed that killed it before. It is tried first. */
@@ -47,7 +47,7 @@ interface SeedReport {
 
 const childPath = fileURLToPath(new URL('seeds.js', import.meta.url));
 /** A seed takes about a second, so one that takes this long has hung. */
-const seedPatienceMs = 180_000;
+const seedTimeoutMs = 180_000;
 
 const children = new Set<ChildProcess>();
 
@@ -75,20 +75,20 @@ export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted
     ...facts,
     seconds: Math.round((performance.now() - startedMs) / 100) / 10,
   });
-  const { workshop, firstSeed, seedsMax, knownSeed } = options;
+  const { workshop: builds, firstSeed, seedsMax, knownSeed } = options;
   const ranges: [from: number, to: number][] = [[firstSeed, firstSeed + seedsMax]];
   if (knownSeed !== undefined) ranges.unshift([knownSeed, knownSeed + 1]);
   try {
-    if (mutant.test !== undefined) return end(...(await judgeByTest(mutant, mutant.test)));
-    const folder = workshop.make(mutant);
+    if (mutant.test !== undefined) return end(...(await runKillingTest(mutant, mutant.test)));
+    const directory = builds.make(mutant);
     let seeds = 0;
     for (const [from, to] of ranges) {
       for (let next = from; next < to;) {
-        const last = await runSeeds(folder, next, to - next, () => options.onProgress(mutant, ++seeds));
+        const last = await runSeeds(directory, next, to - next, () => options.onProgress(mutant, ++seeds));
         if (last === 'ended') return end('failed', { seeds, words: 'the child process ended by itself' });
         const violation = last?.violation;
         if (last === undefined || violation === undefined) break;
-        if (await once(`seed ${last.seed}`, () => isSound(workshop, last.seed))) {
+        if (await once(`seed ${last.seed}`, () => isSound(builds, last.seed))) {
           const { id: promise, message: words } = violation;
           return end('killed', { seeds, seed: last.seed, violation: promise, words });
         }
@@ -101,11 +101,11 @@ export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted
     if (!(error instanceof StaleMutantError)) throw error;
     return end('stale', { words: error.message });
   } finally {
-    workshop.discard(mutant);
+    builds.discard(mutant);
   }
 }
 
-async function judgeByTest(mutant: Mutant, test: KillingTest): Promise<[Verdict, Partial<Hunted>]> {
+async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdict, Partial<Hunted>]> {
   applyMutant(mutant, readSource);
   const outcome = await runTest(test, mutant.id);
   switch (outcome.kind) {
@@ -127,7 +127,7 @@ async function judgeByTest(mutant: Mutant, test: KillingTest): Promise<[Verdict,
 }
 
 /** Whether the unmutated build satisfies every invariant on the seed. */
-async function isSound({ original }: Workshop, seed: number): Promise<boolean> {
+async function isSound({ original }: MutantBuilds, seed: number): Promise<boolean> {
   const report = await runSeeds(original, seed, 1, () => undefined);
   return report !== 'ended' && report !== undefined && report.violation === undefined;
 }
@@ -137,13 +137,13 @@ async function isSound({ original }: Workshop, seed: number): Promise<boolean> {
  * was killed).
  */
 function runSeeds(
-  folder: string,
+  directory: string,
   first: number,
   count: number,
   onSeed: () => void,
 ): Promise<SeedReport | 'ended' | undefined> {
   return new Promise((resolve) => {
-    const child = fork(childPath, [folder, String(first), String(count)], {
+    const child = fork(childPath, [directory, String(first), String(count)], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       execArgv: ['--max-old-space-size=300'],
     });
@@ -153,7 +153,7 @@ function runSeeds(
     const patience = setTimeout(() => {
       isHung = true;
       child.kill('SIGKILL');
-    }, seedPatienceMs);
+    }, seedTimeoutMs);
     child.on('message', (report: SeedReport) => {
       last = report;
       patience.refresh();

@@ -11,9 +11,9 @@ export const intermediateMutants: readonly Mutant[] = [
     test: { file, name: 'stops a client whether or not it sends that CA: its certificate' },
     edits: [
       {
-        file: 'transport/security.ts',
-        find: 'return judge(leaf, this.policy.rules, this.validChainOf(leaf))',
-        replace: 'return judge(leaf, this.policy.rules)',
+        file: 'transport/tls-policy.ts',
+        find: 'return verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf))',
+        replace: 'return verifyCertificate(leaf, this.policy.rules)',
       },
     ],
   },
@@ -23,9 +23,9 @@ export const intermediateMutants: readonly Mutant[] = [
     test: { file, name: 'stops a node from linking to a peer below it' },
     edits: [
       {
-        file: 'transport/security.ts',
-        find: '= judge(leaf, this.policy.rules, this.validChainOf(leaf))',
-        replace: '= judge(leaf, this.policy.rules)',
+        file: 'transport/tls-policy.ts',
+        find: '= verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf))',
+        replace: '= verifyCertificate(leaf, this.policy.rules)',
       },
     ],
   },
@@ -36,9 +36,7 @@ export const intermediateMutants: readonly Mutant[] = [
       file: 'test/certificates/chains.test.ts',
       name: 'is still bound by its extended key usage',
     },
-    edits: [
-      { file: 'certificates/credentials.ts', find: 'allowsPurpose(authority, purpose)', replace: 'true' },
-    ],
+    edits: [{ file: 'certificates/credentials.ts', find: 'allowsPurpose(ca, purpose)', replace: 'true' }],
   },
   {
     id: 'CA4',
@@ -58,7 +56,7 @@ export const intermediateMutants: readonly Mutant[] = [
     test: { file, name: 'an expired intermediate is no trust anchor, for a node or a client' },
     edits: [
       {
-        file: 'transport/security.ts',
+        file: 'transport/tls-policy.ts',
         find: 'this.policy.credentials.hasValidAnchor(chain, Date.now())',
         replace: 'true',
       },

@@ -7,8 +7,8 @@ const executor = 'kv/execute.ts';
 const table = 'kv/tables/leases.ts';
 const pages = 'kv/tables/deadline-pages.ts';
 const clusterClock = 'server/replica/cluster-clock.ts';
-const keeper = 'client/leases/keeper.ts';
-const line = 'client/recipes/line.ts';
+const keeper = 'client/leases/renewer.ts';
+const line = 'client/recipes/wait-queue.ts';
 const openLease = 'client/leases/open-lease.ts';
 
 export const leaseMutants: readonly Mutant[] = [
@@ -22,8 +22,8 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: keeper,
-        find: 'for (const lease of alive) lease.kept(sent);',
-        replace: 'for (const lease of alive) lease.kept(this.#engine.moment());',
+        find: 'for (const lease of alive) lease.onRenewed(sent);',
+        replace: 'for (const lease of alive) lease.onRenewed(this.#engine.moment());',
       },
     ],
   },
@@ -160,13 +160,15 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP4',
     name: 'pages are written at a level that older software reads',
     test: { file: 'test/kv/deadline-pages.test.ts', name: 'an earlier format level writes no pages' },
-    edits: [{ file: table, find: 'hasPages && this.pages.note(lease)', replace: 'this.pages.note(lease)' }],
+    edits: [
+      { file: table, find: 'hasPages && this.pages.update(lease)', replace: 'this.pages.update(lease)' },
+    ],
   },
   {
     id: 'G6',
     name: 'a holder trusts only its monotonic clock',
     test: {
-      file: 'test/client/fences.test.ts',
+      file: 'test/client/fencing.test.ts',
       name: 'a holder whose clock was suspended with it writes nothing more (Jepsen, etcd 3.4.3)',
     },
     edits: [{ file: 'client/engine/liveness.ts', find: ', now.wallMs - since.wallMs)', replace: ')' }],
@@ -205,7 +207,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'G3',
     name: 'fencing tokens restart after a lock was free',
     test: {
-      file: 'test/client/fences.test.ts',
+      file: 'test/client/fencing.test.ts',
       name: 'a token is larger than those before, also when the lock was free in between',
     },
     edits: [
@@ -220,7 +222,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'G4',
     name: 'a fencing token belongs to the holder, not to its term',
     test: {
-      file: 'test/client/fences.test.ts',
+      file: 'test/client/fencing.test.ts',
       name: 'reacquiring a lock gives a new token, and the old one fails as a guard',
     },
     edits: [
@@ -235,16 +237,16 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'G5',
     name: 'a guard is checked in a separate step before the write',
     test: {
-      file: 'test/client/fences.test.ts',
+      file: 'test/client/fencing.test.ts',
       name: 'no guarded write is applied after its lock has ended, however close the two are',
     },
     edits: [
       {
         file: 'client/client.ts',
-        find: 'if (guard === undefined) return written(',
+        find: 'if (guard === undefined) return writeResultOrThrow(',
         replace:
           'if (guard === undefined || (await this.get(guard.key))?.createRevision === guard.createRevision)' +
-          ' return written(',
+          ' return writeResultOrThrow(',
       },
     ],
   },

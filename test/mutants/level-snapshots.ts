@@ -3,12 +3,12 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const gate = 'storage/level/snapshot-gate.ts';
-const store = 'storage/level/store.ts';
+const gate = 'storage/leveldb/snapshot-gate.ts';
+const store = 'storage/leveldb/store.ts';
 const writer = 'server/replica/store-writer.ts';
-const rebuild = 'server/life/store-rebuild.ts';
+const rebuild = 'server/lifecycle/store-rebuild.ts';
 
-const onLevel = (name: string): KillingTest => ({ file: 'test/storage/level-snapshots.test.ts', name });
+const onLevel = (name: string): KillingTest => ({ file: 'test/storage/leveldb-snapshots.test.ts', name });
 const ofPins = (name: string): KillingTest => ({ file: 'test/server/history-pins.test.ts', name });
 const ofRebuild = (name: string): KillingTest => ({ file: 'test/server/store-rebuild.test.ts', name });
 const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');
@@ -70,7 +70,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'LS6',
     'a restart forgets the deleted end of history',
     onLevel('a key that an earlier process deleted is not written'),
-    'storage/level/history-frontier.ts',
+    'storage/leveldb/history-frontier.ts',
     'visible > deleted ? visible : deleted',
     'visible',
   ),
@@ -78,7 +78,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'LS7',
     'a rollback to an older release goes unnoticed',
     onLevel('for good once an older release has opened it'),
-    'storage/level/gate-marker.ts',
+    'storage/leveldb/gate-marker.ts',
     ' && (await readFile(marker)).equals(await readFile(current))',
     '',
   ),

@@ -6,7 +6,7 @@ import { compactionMutants } from './compaction.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { formatLevelMutants } from './format-levels.js';
-import { historyMutants } from './histories.js';
+import { divergenceMutants } from './divergence.js';
 import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
@@ -24,7 +24,7 @@ import { scrubMutants } from './scrubs.js';
 import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
-import { strangerMutants } from './strangers.js';
+import { peerAuthenticationMutants } from './peer-authentication.js';
 import { transactionMutants } from './transactions.js';
 import { watchMutants } from './watches.js';
 
@@ -46,10 +46,10 @@ export const mutants: readonly Mutant[] = [
   ...snapshotMutants,
   ...levelSnapshotMutants,
   ...formatLevelMutants,
-  ...strangerMutants,
+  ...peerAuthenticationMutants,
   ...certificateMutants,
   ...intermediateMutants,
-  ...historyMutants,
+  ...divergenceMutants,
   ...memberMutants,
   ...memberCommandMutants,
   ...restoreMutants,

@@ -5,7 +5,7 @@ import type { KillingTest, Mutant } from './mutant.js';
 const waiter = 'client/recipes/waiter.ts';
 const leases = 'client/leases/leases.ts';
 const inWaiters = (name: string): KillingTest => ({ file: 'test/client/lock-waiters.test.ts', name });
-const inEndings = (name: string): KillingTest => ({ file: 'test/client/lock-endings.test.ts', name });
+const inEndings = (name: string): KillingTest => ({ file: 'test/client/lock-loss.test.ts', name });
 const keepsWaiting = inWaiters('keeps waiting for the holders when all between them give up');
 const noSuccessor = inEndings('has no successor until it returns');
 
@@ -23,14 +23,18 @@ export const lockMutants: readonly Mutant[] = [
     name: 'a sample of a long wait queue counts as the whole queue',
     test: keepsWaiting,
     edits: [
-      { file: 'client/recipes/line.ts', find: 'isComplete: !more', replace: 'isComplete: more || true' },
+      {
+        file: 'client/recipes/wait-queue.ts',
+        find: 'isComplete: !more',
+        replace: 'isComplete: more || true',
+      },
     ],
   },
   {
     id: 'LK3',
     name: 'a waiter forgets the blockers that it does not follow',
     test: keepsWaiting,
-    edits: [{ file: waiter, find: 'all.length > this.#places ?', replace: 'all.length < 0 ?' }],
+    edits: [{ file: waiter, find: 'all.length > this.#permits ?', replace: 'all.length < 0 ?' }],
   },
   {
     id: 'LK4',

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const nextMembers = 'server/members/next-members.ts';
+const nextMembers = 'server/members/conf-change.ts';
 const transfers = 'server/members/leadership-transfers.ts';
 const commands = 'test/sim/member-commands.test.ts';
 const leadership = 'test/raft/applied-leadership.test.ts';
@@ -30,7 +30,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     id: 'MC3',
     name: 'a replacement takes the address of a voter that the majority needs',
     test: {
-      file: 'test/server/next-members.test.ts',
+      file: 'test/server/conf-change.test.ts',
       name: 'does not take the address of a running voter that the majority needs',
     },
     edits: [{ file: nextMembers, find: ' || address === addressOf(voter)', replace: '' }],
@@ -41,7 +41,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     test: { file: commands, name: 'gets no vote, neither by itself nor on request' },
     edits: [
       {
-        file: 'server/members/newcomers.ts',
+        file: 'server/members/auto-promotion.ts',
         find: 'for (const { peer, appliedIndex } of',
         replace: 'for (const { peer, matchIndex: appliedIndex } of',
       },
@@ -107,12 +107,12 @@ export const memberCommandMutants: readonly Mutant[] = [
     id: 'MC10',
     name: 'an empty data directory bootstraps a cluster without a cluster file',
     test: {
-      file: 'test/cli/start-place.test.ts',
+      file: 'test/cli/start-config.test.ts',
       name: 'an empty data directory bootstraps no cluster without a cluster file',
     },
     edits: [
       {
-        file: 'cli/commands/start-place.ts',
+        file: 'cli/commands/start-config.ts',
         find: 'known === undefined && flags.join === undefined',
         replace: "name === ''",
       },
@@ -125,6 +125,6 @@ export const memberCommandMutants: readonly Mutant[] = [
       file: 'test/sim/status-health.test.ts',
       name: 'the failures tolerated fall with each voter that is killed or frozen',
     },
-    edits: [{ file: 'server/operate/health.ts', find: 'heardMs < sinceMs || ', replace: '' }],
+    edits: [{ file: 'server/observability/health.ts', find: 'heardMs < sinceMs || ', replace: '' }],
   },
 ];

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 
 const membership = 'raft/membership.ts';
 const quorum = 'raft/quorum.ts';
-const nextMembers = 'server/members/next-members.ts';
+const nextMembers = 'server/members/conf-change.ts';
 const clusterView = 'server/cluster/cluster-view.ts';
 
 export const memberMutants: readonly Mutant[] = [
@@ -100,7 +100,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a member under repair waits for the original bootstrap members',
     edits: [
       {
-        file: 'server/life/recovery-wait.ts',
+        file: 'server/lifecycle/recovery-wait.ts',
         find: 'voters: () => view.voters',
         replace: 'voters: () => [view.memberIds]',
       },
@@ -137,13 +137,13 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB6',
     name: 'a join token admits a second node',
     test: {
-      file: 'test/server/next-members.test.ts',
+      file: 'test/server/conf-change.test.ts',
       name: 'starts as a learner under its name, and its token is consumed',
     },
     edits: [
       {
         file: nextMembers,
-        find: 'if (used !== undefined && used.nodeId !== again?.nodeId) {',
+        find: 'if (used !== undefined && used.nodeId !== existing?.nodeId) {',
         replace: 'if (used?.nodeId === name) {',
       },
     ],
@@ -164,8 +164,9 @@ export const memberMutants: readonly Mutant[] = [
       // Repeating the change finds that the node is already a member, and only records its token.
       {
         file: 'server/members/member-changes.ts',
-        find: 'this.make(change, { caller, requestId, answer });',
-        replace: 'this.make(change, { caller, requestId, answer: () => (this.propose(change), answer()) });',
+        find: 'this.submit(change, { caller, requestId, answer });',
+        replace:
+          'this.submit(change, { caller, requestId, answer: () => (this.propose(change), answer()) });',
       },
     ],
   },
@@ -174,7 +175,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a joining learner votes before it has caught up',
     edits: [
       {
-        file: 'server/members/newcomers.ts',
+        file: 'server/members/auto-promotion.ts',
         find: 'newcomers.filter(({ nodeId }) => this.rounds.isReady(nodeId));',
         replace: 'newcomers;',
       },
@@ -205,7 +206,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'for (const members of [this.known, this.isNamedNewer ? this.named?.members : undefined]) {',
+        find: 'for (const members of [this.known, this.isReportedNewer ? this.reported?.members : undefined]) {',
         replace: 'for (const members of [this.known]) {',
       },
     ],
@@ -214,12 +215,12 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB10',
     name: 'a member that is recovering lost data counts as a voter',
     test: {
-      file: 'test/server/next-members.test.ts',
+      file: 'test/server/conf-change.test.ts',
       name: 'is not changed if no majority would remain',
     },
     edits: [
       {
-        file: 'server/members/next-members.ts',
+        file: 'server/members/conf-change.ts',
         find: 'return isCatchingUp(nodeId) ?',
         replace: 'return false ?',
       },
@@ -253,12 +254,12 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB12',
     name: 'a corrupt node in a two-voter cluster waits for a majority of voters',
     test: {
-      file: 'test/server/recovering.test.ts',
+      file: 'test/server/recovery-rule.test.ts',
       name: 'needs half of an even number of members, since one of two knows whom they elected',
     },
     edits: [
       {
-        file: 'server/life/recovering.ts',
+        file: 'server/lifecycle/recovery-rule.ts',
         find: 'known.length >= voters.length / 2',
         replace: 'known.length > voters.length / 2',
       },

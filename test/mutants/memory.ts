@@ -2,9 +2,9 @@
 
 import type { Mutant } from './mutant.js';
 
-const knownKeys = 'kv/known-keys.ts';
-const layer = 'kv/layer.ts';
-const layers = 'kv/layers.ts';
+const knownKeys = 'kv/key-cache.ts';
+const layer = 'kv/memtable.ts';
+const layers = 'kv/memtables.ts';
 const heavyReads = 'test/server/heavy-reads.test.ts';
 
 export const memoryMutants: readonly Mutant[] = [
@@ -35,8 +35,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: layer,
-        find: '    this.heads.set(key, kept);\n',
-        replace: '    if (!this.heads.has(key)) this.heads.set(key, kept);\n',
+        find: '    this.heads.set(key, stored);\n',
+        replace: '    if (!this.heads.has(key)) this.heads.set(key, stored);\n',
       },
     ],
   },
@@ -51,7 +51,7 @@ export const memoryMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/kv/known-keys.test.ts',
+      file: 'test/kv/key-cache.test.ts',
       name: 'the cache only ever returns the latest state of a key',
     },
   },
@@ -60,7 +60,7 @@ export const memoryMutants: readonly Mutant[] = [
     name: 'a state that outgrows its cache record leaves the old state in the cache',
     edits: [{ file: knownKeys, find: '      slots[this.lastSlot + 1] = 0;\n', replace: '' }],
     test: {
-      file: 'test/kv/known-keys.test.ts',
+      file: 'test/kv/key-cache.test.ts',
       name: 'the cache only ever returns the latest state of a key',
     },
   },
@@ -74,7 +74,7 @@ export const memoryMutants: readonly Mutant[] = [
         replace: 'return slot;',
       },
     ],
-    test: { file: 'test/kv/known-keys.test.ts', name: 'keys with the same hash are distinguished' },
+    test: { file: 'test/kv/key-cache.test.ts', name: 'keys with the same hash are distinguished' },
   },
   {
     id: 'C7b',
@@ -102,7 +102,7 @@ export const memoryMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/kv/layer.test.ts',
+      file: 'test/kv/memtable.test.ts',
       name: 'a version that was read stays valid when its block is reused',
     },
   },

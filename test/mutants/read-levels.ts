@@ -26,7 +26,7 @@ export const readLevelMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/front/reads.ts',
+        file: 'server/api/reads.ts',
         find: '      if (!this.options.holdsLease()) {\n',
         replace: '      if (false as boolean) {\n',
       },
@@ -35,7 +35,7 @@ export const readLevelMutants: readonly Mutant[] = [
   {
     id: 'V2',
     name: 'a leader keeps its lease during a leadership transfer',
-    edits: [{ file: lease, find: ' || role.hasHandedOver', replace: '' }],
+    edits: [{ file: lease, find: ' || role.hasStartedTransfer', replace: '' }],
   },
   {
     id: 'V3',
@@ -72,7 +72,7 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'weaker reads omit the latest revision that the client has seen',
     edits: [
       {
-        file: 'client/engine/read-standing.ts',
+        file: 'client/engine/read-routing.ts',
         find: '    return { ...request, minRevision: this.newest };\n',
         replace: '    return request;\n',
       },
@@ -83,7 +83,7 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'a state that was fresh once counts as fresh forever',
     edits: [
       {
-        file: 'server/front/reads.ts',
+        file: 'server/api/reads.ts',
         find: 'this.options.clock.nowMs() - this.freshAsOfMs <=',
         replace: 'Math.min(0, -this.freshAsOfMs) <=',
       },
@@ -92,7 +92,7 @@ export const readLevelMutants: readonly Mutant[] = [
   {
     id: 'V8',
     name: 'a read is sent to a follower before it has responded to a ping',
-    test: { file: 'test/client/read-route.test.ts', name: 'a node that has fallen silent is not tried' },
+    test: { file: 'test/client/read-routing.test.ts', name: 'a node that has fallen silent is not tried' },
     edits: [
       { file: 'client/engine/liveness.ts', find: 'this.receivedAtMs > sinceMs', replace: 'sinceMs > 0' },
     ],

@@ -86,7 +86,7 @@ export const recoveryMutants: readonly Mutant[] = [
     test: guards('an offline backup and a node exclude each other'),
     edits: [
       {
-        file: 'storage/folder/folder-lock.ts',
+        file: 'storage/data-dir/lock.ts',
         find: "symlinkSync(realpathSync.native(file), join(scratch, 'LOCK'));",
         replace: '',
       },

@@ -145,7 +145,7 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: heartbeat,
-        find: '  else if (progress.isBehindSent) askForLost(state, progress);\n',
+        find: '  else if (progress.hasUnacknowledged) probeForLoss(state, progress);\n',
         replace: '',
       },
     ],
@@ -156,9 +156,9 @@ export const replicationMutants: readonly Mutant[] = [
     test: { file: 'test/raft/scenarios.test.ts', name: 'aba-race.txt' },
     edits: [
       {
-        file: 'raft/unit-queue.ts',
-        find: 'unit.coveredIndex = Math.min(unit.coveredIndex, lastIndex);',
-        replace: 'unit.coveredIndex = Math.max(unit.coveredIndex, lastIndex);',
+        file: 'raft/persist-queue.ts',
+        find: 'write.coveredIndex = Math.min(write.coveredIndex, lastIndex);',
+        replace: 'write.coveredIndex = Math.max(write.coveredIndex, lastIndex);',
       },
       {
         file: 'raft/log.ts',
@@ -197,8 +197,8 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/reads.ts',
-        find: 'const answered = waitingReads.indexOf(message.requestId) + 1;',
-        replace: 'const answered = waitingReads.length;',
+        find: 'const confirmedCount = waitingReads.indexOf(message.requestId) + 1;',
+        replace: 'const confirmedCount = waitingReads.length;',
       },
     ],
   },

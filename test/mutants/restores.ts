@@ -2,8 +2,8 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const writer = 'kv/saved/writer.ts';
-const saved = (name: string): KillingTest => ({ file: 'test/kv/saved.test.ts', name });
+const writer = 'kv/backup/writer.ts';
+const saved = (name: string): KillingTest => ({ file: 'test/kv/backup.test.ts', name });
 /** A test that restores a backup. */
 const story: KillingTest = {
   file: 'test/sim/restored.test.ts',
@@ -41,7 +41,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'this.clusterTimeMs = saved.clusterTimeMs + passedMs;',
+        find: 'this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;',
         replace: 'this.clusterTimeMs = saved.clusterTimeMs;',
       },
     ],
@@ -72,7 +72,7 @@ export const restoreMutants: readonly Mutant[] = [
       {
         file: 'client/engine/engine.ts',
         find:
-          "this.giveUp(request, givenUp(request, 'UNAVAILABLE', message, undefined));\n" +
+          "this.abandon(request, abandonedError(request, 'UNAVAILABLE', message, undefined));\n" +
           '    }\n    this.sessions',
         replace: 'void request, message;\n    }\n    this.sessions',
       },
@@ -100,9 +100,9 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/backup/apply-log.ts',
-        find: 'handedOut < log.lastIndex ? log.entriesFrom(handedOut + 1, pageBytes) : [];',
+        find: 'enqueuedIndex < log.lastIndex ? log.entriesFrom(enqueuedIndex + 1, pageBytes) : [];',
         replace:
-          'log.entriesFrom(handedOut + 1, pageBytes)' +
+          'log.entriesFrom(enqueuedIndex + 1, pageBytes)' +
           '.filter(({ index }) => index <= log.hardState.commitIndex);',
       },
     ],
@@ -126,14 +126,14 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR9',
     name: 'a member permanently rejects a node that has not joined yet',
     test: {
-      file: 'test/server/forming.test.ts',
+      file: 'test/server/bootstrap.test.ts',
       name: 'in a restored cluster, only the restoring node permanently rejects a node that may be about to join',
     },
     edits: [
       {
         file: 'server/cluster/identity.ts',
-        find: 'if (formed.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {',
-        replace: 'if (formed.members.length === 0) {',
+        find: 'if (bootstrap.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {',
+        replace: 'if (bootstrap.members.length === 0) {',
       },
     ],
   },

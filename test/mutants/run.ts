@@ -15,7 +15,7 @@ import { alignColumns } from '../../src/cli/terminal/output.js';
 import { hunt, type Hunted, killHunts } from './hunt.js';
 import { laterMutants, mutants } from './list.js';
 import type { Mutant } from './mutant.js';
-import { Workshop } from './workshop.js';
+import { MutantBuilds } from './builds.js';
 
 const values = readOptions();
 const chosen = choose(values.only);
@@ -29,7 +29,7 @@ let interrupted = false;
 process.on('SIGINT', stop);
 process.on('SIGTERM', stop);
 const shown = setInterval(show, process.stderr.isTTY ? 200 : 30_000);
-const workshop = new Workshop();
+const builds = new MutantBuilds();
 const queue = [...chosen];
 await Promise.all(Array.from({ length: number(values.workers, 'workers') }, work));
 clearInterval(shown);
@@ -80,7 +80,7 @@ async function work(): Promise<void> {
   for (let mutant = queue.shift(); mutant !== undefined && !interrupted; mutant = queue.shift()) {
     hunting.set(mutant.id, 0);
     const result = await hunt(mutant, {
-      workshop,
+      workshop: builds,
       firstSeed: number(values.first, 'first'),
       seedsMax: number(values.seeds, 'seeds'),
       knownSeed: values.anew ? undefined : known[mutant.id],

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.js';
 
-const blocks = 'test/storage/level-blocks.test.ts';
-const scrub = 'test/storage/level-scrub.test.ts';
+const blocks = 'test/storage/leveldb-blocks.test.ts';
+const scrub = 'test/storage/leveldb-scrub.test.ts';
 
 function mutant(
   id: string,
@@ -19,7 +19,7 @@ export const scrubMutants: readonly Mutant[] = [
     'SC1',
     'the Bloom filter of a table is not verified',
     [
-      'storage/level/tables.ts',
+      'storage/leveldb/tables.ts',
       'metaindex, { ...options, problemOfRecord: undefined })',
       'metaindex, undefined)',
     ],
@@ -28,14 +28,14 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC2',
     'a bad record that synced records follow is taken for a torn write',
-    ['storage/level/check.ts', '        if (record.isRotten === true) return damaged;\n', ''],
+    ['storage/leveldb/check.ts', '        if (record.isRotten === true) return damaged;\n', ''],
     [blocks, 'a flipped bit in a batch is found when a later batch is in the same block of the log'],
   ),
   mutant(
     'SC3',
     'a table that a compaction deleted counts as corruption',
     [
-      'storage/level/scrub.ts',
+      'storage/leveldb/scrub.ts',
       '      if (problem !== undefined) manifest = await readManifest(directory);\n',
       '',
     ],
@@ -56,17 +56,17 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC6',
     'a process locks a data directory twice under different real paths',
-    ['storage/folder/folder-lock.ts', " || isOpenInProcess(join(realDirectory, 'LOCK'))", ''],
+    ['storage/data-dir/lock.ts', " || isOpenInProcess(join(realDirectory, 'LOCK'))", ''],
     ['test/storage/data-directory.test.ts', 'a locked directory is refused under every spelling of its path'],
   ),
   mutant(
     'SC7',
     'space is reclaimed by the number of records alone',
     [
-      'storage/level/reclaimer.ts',
+      'storage/leveldb/reclaimer.ts',
       'if (bytes < garbageBytesMin) return false;',
       'if (bytes >= 0) return false;',
     ],
-    ['test/storage/level-reclaim.test.ts', 'deletions add up over batches'],
+    ['test/storage/leveldb-reclaim.test.ts', 'deletions add up over batches'],
   ),
 ];

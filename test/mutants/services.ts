@@ -72,14 +72,14 @@ export const serviceMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/front/proposals.ts',
+        file: 'server/api/proposals.ts',
         find: 'return found?.term === term ? found.batch : undefined;',
         replace: 'return found?.batch;',
       },
       {
-        file: 'server/front/proposals.ts',
-        find: 'answer(write, found.term === term ? results[position] : undefined);',
-        replace: 'answer(write, results[position]);',
+        file: 'server/api/proposals.ts',
+        find: 'respond(write, found.term === term ? results[position] : undefined);',
+        replace: 'respond(write, results[position]);',
       },
     ],
   },
@@ -88,18 +88,18 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'as S2, and proposals outlive the leadership',
     edits: [
       {
-        file: 'server/front/proposals.ts',
+        file: 'server/api/proposals.ts',
         find: 'return found?.term === term ? found.batch : undefined;',
         replace: 'return found?.batch;',
       },
       {
-        file: 'server/front/proposals.ts',
-        find: 'answer(write, found.term === term ? results[position] : undefined);',
-        replace: 'answer(write, results[position]);',
+        file: 'server/api/proposals.ts',
+        find: 'respond(write, found.term === term ? results[position] : undefined);',
+        replace: 'respond(write, results[position]);',
       },
       {
-        file: 'server/front/request-service.ts',
-        find: 'this.proposals.dropAll((write, sent) => this.requests.answerLostLeadership(write, sent));',
+        file: 'server/api/request-service.ts',
+        find: 'this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));',
         replace: '',
       },
     ],
@@ -109,7 +109,7 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'a confirmed read does not wait until its index is applied',
     edits: [
       {
-        file: 'server/front/reads.ts',
+        file: 'server/api/reads.ts',
         find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.release(round);',
         replace: 'if (readIndex >= 0) this.release(round);',
       },
@@ -120,7 +120,7 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'linearizable reads are served from the local state',
     edits: [
       {
-        file: 'server/front/reads.ts',
+        file: 'server/api/reads.ts',
         find: "      case 'serializable':\n        return true;\n",
         replace: "      case 'serializable':\n      case 'linearizable':\n        return true;\n",
       },
@@ -153,7 +153,7 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'the cluster bootstraps without hearing from every member',
     edits: [
       {
-        file: 'server/life/forming.ts',
+        file: 'server/lifecycle/bootstrap.ts',
         find: 'own.nodeId !== own.memberIds[0] || this.missing.length > 0',
         replace: 'own.nodeId !== own.memberIds[0] || this.missing.length > 1',
       },
@@ -168,7 +168,7 @@ export const serviceMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/front/requests.ts',
+        file: 'server/api/requests.ts',
         find: "const outcome = sent ? 'unknown' : 'none';",
         replace: "const outcome = 'none';",
       },

@@ -47,7 +47,7 @@ export const slotMutants: readonly Mutant[] = [
         file: sessions,
         find: '    this.bytes += bytesOfOutcomes(session);',
         replace:
-          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
+          'if (slot !== undefined) this.slots.notifyProgress(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
       },
     ],
   },
@@ -70,7 +70,7 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/execute.ts',
-        find: "if (!this.isKnownTo(run, 'sessionSlot')) return undefined;",
+        find: "if (!this.isEnabled(context, 'sessionSlot')) return undefined;",
         replace: '',
       },
     ],
@@ -79,12 +79,12 @@ export const slotMutants: readonly Mutant[] = [
     id: 'SL8',
     name: 'a leader accepts a command by slot before it has applied the upgrade',
     test: {
-      file: 'test/sim/thieves.test.ts',
+      file: 'test/sim/session-hijack.test.ts',
       name: 'makes the client retry a write by slot until it has applied the upgrade',
     },
     edits: [
       {
-        file: 'server/front/level-check.ts',
+        file: 'server/api/level-check.ts',
         find: 'formatLevel < commandLevels.sessionSlot &&',
         replace: 'false &&',
       },
@@ -97,7 +97,7 @@ export const slotMutants: readonly Mutant[] = [
       file: 'test/server/requests.test.ts',
       name: 'the session slot is returned with an applied write, to clients that support it and lack it',
     },
-    edits: [{ file: 'server/front/requests.ts', find: ' || !caller.knowsSlots', replace: '' }],
+    edits: [{ file: 'server/api/requests.ts', find: ' || !caller.knowsSlots', replace: '' }],
   },
   {
     id: 'SL10',

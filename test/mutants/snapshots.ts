@@ -3,10 +3,10 @@
 import type { Mutant } from './mutant.js';
 
 const election = 'raft/election.ts';
-const install = 'server/life/install.ts';
-const rebuild = 'server/life/rebuild.ts';
+const install = 'server/lifecycle/install.ts';
+const rebuild = 'server/lifecycle/repair.ts';
 const receiver = 'server/snapshots/receiver.ts';
-const recovering = 'server/life/recovering.ts';
+const recovering = 'server/lifecycle/recovery-rule.ts';
 
 export const snapshotMutants: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/snapshots/outgoing.ts',
-        find: "      this.part = 'tables';\n      reader.beginTables();\n      return this.cut();\n",
+        find: "      this.part = 'tables';\n      reader.beginTables();\n      return this.prepareChunk();\n",
         replace: '',
       },
     ],
@@ -42,9 +42,9 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: install,
-        find: '      formation,\n      current,\n',
+        find: '      bootstrap,\n      current,\n',
         replace:
-          '      formation,\n      current,\n' +
+          '      bootstrap,\n      current,\n' +
           '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
       },
     ],
@@ -54,7 +54,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'the log is truncated to the applied index before the store has persisted it',
     edits: [
       {
-        file: 'server/space/log-retention.ts',
+        file: 'server/resources/log-retention.ts',
         find: 'Math.min(index, stateMachine.durableAppliedIndex, raft.appliedIndex)',
         replace: 'Math.min(index, raft.appliedIndex)',
       },
@@ -75,7 +75,7 @@ export const snapshotMutants: readonly Mutant[] = [
         replace: 'if (member.instanceId === undefined) return',
       },
       {
-        file: 'server/life/boot.ts',
+        file: 'server/lifecycle/data-dir.ts',
         find: 'record.memberId === undefined && isFounder === false',
         replace: 'record.memberId === undefined && isFounder === null',
       },
@@ -87,7 +87,7 @@ export const snapshotMutants: readonly Mutant[] = [
     // No seed detects this. The message that carries a snapshot's last entry also marks it as committed,
     // since it was committed before the transfer began, so the commit index check suffices. N2 removes that
     // check.
-    test: { file: 'test/server/pair.test.ts', name: 'is rejected if the log already has its last entry' },
+    test: { file: 'test/server/storage.test.ts', name: 'is rejected if the log already has its last entry' },
     edits: [
       {
         file: install,
@@ -161,8 +161,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: receiver,
-        find: 'queue.slice(incoming.answered - written, aheadChunks)',
-        replace: 'queue.slice(incoming.answered - written)',
+        find: 'queue.slice(incoming.acknowledged - written, aheadChunks)',
+        replace: 'queue.slice(incoming.acknowledged - written)',
       },
     ],
   },
@@ -191,8 +191,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/snapshot/writer.ts',
-        find: 'if (!isWhole || expected !== found) {',
-        replace: "if (!isWhole && expected === '') {",
+        find: 'if (!isComplete || expected !== found) {',
+        replace: "if (!isComplete && expected === '') {",
       },
     ],
   },
@@ -202,17 +202,17 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/snapshot/writer.ts',
-        find: 'if (!isWhole || expected !== found) {',
-        replace: "if (!isWhole && expected === '') {",
+        find: 'if (!isComplete || expected !== found) {',
+        replace: "if (!isComplete && expected === '') {",
       },
       {
-        file: 'kv/records/record-check.ts',
-        find: 'return end >= 0 && signedWordAt(record, end) === checkOf(record, end);',
+        file: 'kv/records/checksum.ts',
+        find: 'return end >= 0 && signedWordAt(record, end) === checksumOf(record, end);',
         replace: 'return end >= 0;',
       },
       {
         file: 'kv/records/version-record.ts',
-        find: 'signedWordAt(bytes, versionCheckOffset) !== checkOfVersion(found) || (deleted && !isEmpty)',
+        find: 'signedWordAt(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)',
         replace: 'false',
       },
     ],
@@ -283,8 +283,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/roles.ts',
-        find: 'return state.configurations.mayVoteYet(state.nodeId) && !state.isCatchingUp;',
-        replace: 'return state.configurations.mayVoteYet(state.nodeId);',
+        find: 'return state.configurations.isVoterInAny(state.nodeId) && !state.isCatchingUp;',
+        replace: 'return state.configurations.isVoterInAny(state.nodeId);',
       },
     ],
   },
@@ -294,8 +294,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: rebuild,
-        find: 'const currentTerm = Math.max(floor, base?.term ?? formationTerm);',
-        replace: 'const currentTerm = base?.term ?? formationTerm;',
+        find: 'const currentTerm = Math.max(floor, base?.term ?? bootstrapTerm);',
+        replace: 'const currentTerm = base?.term ?? bootstrapTerm;',
       },
     ],
   },
@@ -337,7 +337,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'catch-up ends as soon as a leader makes contact',
     edits: [
       {
-        file: 'server/replica/catch-up.ts',
+        file: 'server/replica/repair-gate.ts',
         find: '      if (raft.appliedIndex < this.readIndex || raft.durableIndex < this.readIndex) return;\n',
         replace: '',
       },
@@ -348,8 +348,8 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'a leader relies on what a member acknowledged before its corruption',
     edits: [
       {
-        file: 'server/life/life.ts',
-        find: "        if (standing.kind === 'running') standing.replica.peerReset(peer.nodeId);\n",
+        file: 'server/lifecycle/lifecycle.ts',
+        find: "        if (state.kind === 'running') state.replica.peerReset(peer.nodeId);\n",
         replace: '',
       },
     ],
@@ -360,7 +360,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/peers/incarnations.ts',
-        find: "    if (challengedAt < heard.provedAt) return 'late';\n",
+        find: "    if (challengedAt < processes.provedAt) return 'late';\n",
         replace: '',
       },
       {
@@ -380,7 +380,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'the file that names the active storage is not synced',
     edits: [
       {
-        file: 'storage/folder/json-file.ts',
+        file: 'storage/data-dir/json-file.ts',
         find: '    file.syncSync();\n',
         replace: '',
       },
@@ -397,9 +397,9 @@ export const snapshotMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'storage/folder/json-file.ts',
-        find: "  disk.renameSync(unfinishedPath(path), path);\n  disk.syncDirectorySync('.');\n",
-        replace: '  disk.renameSync(unfinishedPath(path), path);\n',
+        file: 'storage/data-dir/json-file.ts',
+        find: "  disk.renameSync(temporaryPath(path), path);\n  disk.syncDirectorySync('.');\n",
+        replace: '  disk.renameSync(temporaryPath(path), path);\n',
       },
     ],
   },
@@ -412,9 +412,9 @@ export const snapshotMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'storage/folder/json-file.ts',
-        find: "  disk.renameSync(unfinishedPath(path), path);\n  disk.syncDirectorySync('.');\n",
-        replace: '  disk.renameSync(unfinishedPath(path), path);\n',
+        file: 'storage/data-dir/json-file.ts',
+        find: "  disk.renameSync(temporaryPath(path), path);\n  disk.syncDirectorySync('.');\n",
+        replace: '  disk.renameSync(temporaryPath(path), path);\n',
       },
       {
         file: 'storage/wal/recovery.ts',

@@ -14,7 +14,7 @@ export const transactionMutants: readonly Mutant[] = [
       {
         file: rule,
         find: '      const { key, value, leaseId = 0 } = write;\n',
-        replace: '      const { key, value, leaseId = 0 } = write;\n      change.begin(run);\n',
+        replace: '      const { key, value, leaseId = 0 } = write;\n      change.begin(context);\n',
       },
     ],
   },
@@ -65,8 +65,8 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/execute.ts',
-        find: 'if (rule.keepsOutcome) scope',
-        replace: "if (rule.keepsOutcome && command.operation.success?.[0]?.how !== 'increment') scope",
+        find: 'if (rule.cachesResult) scope',
+        replace: "if (rule.cachesResult && command.operation.success?.[0]?.how !== 'increment') scope",
       },
     ],
   },
@@ -82,7 +82,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'a historical read returns the current value',
     edits: [
       {
-        file: 'server/front/reads.ts',
+        file: 'server/api/reads.ts',
         find: 'const record = this.readNow(key, frame.revision);',
         replace: 'const record = this.readNow(key, 0);',
       },
@@ -93,7 +93,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'a read-only transaction sees the state before the last write',
     edits: [
       {
-        file: 'server/front/transaction-answers.ts',
+        file: 'server/api/transaction-responses.ts',
         find: 'const reading = readTransaction(operation, revision, this.options.readNow);',
         replace: `const isKept = revision > this.options.stateMachine.compactedRevision;
           const reading = readTransaction(operation, revision - Number(isKept), this.options.readNow);`,

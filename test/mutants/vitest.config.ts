@@ -7,7 +7,7 @@ import { defineConfig } from 'vitest/config';
 import { common } from '../../vitest.config.js';
 import { mutants } from './list.js';
 import { applyMutant } from './mutant.js';
-import { readSource } from './workshop.js';
+import { readSource } from './builds.js';
 
 const id = process.env['KVORUM_MUTANT'];
 const mutant = mutants.find((candidate) => candidate.id === id);

@@ -4,8 +4,8 @@
 import type { Mutant } from './mutant.js';
 
 const hub = 'server/watch/hub.ts';
-const bundle = 'server/watch/bundle.ts';
-const fromHistory = 'server/watch/from-history.ts';
+const bundle = 'server/watch/event-batch.ts';
+const fromHistory = 'server/watch/catch-up.ts';
 const subscription = 'client/watch/subscription.ts';
 
 export const watchMutants: readonly Mutant[] = [
@@ -26,7 +26,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'else if (watcher.isBlocked) this.leave(watcher, progress);',
+        find: 'else if (watcher.isBlocked) this.markUnsynced(watcher, progress);',
         replace: 'else watcher.isBlocked = false;',
       },
     ],
@@ -38,7 +38,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'const revision = isLive ? this.liveThrough : toldThrough(watcher.progress);',
+        find: 'const revision = isLive ? this.liveThrough : deliveredThrough(watcher.progress);',
         replace: 'const revision = this.liveThrough;',
       },
     ],
@@ -51,13 +51,13 @@ export const watchMutants: readonly Mutant[] = [
       { file: hub, find: 'this.liveThrough = found?.through ?? stateMachine.revision;', replace: '' },
       {
         file: hub,
-        find: 'this.loseTouch(before);',
-        replace: 'this.loseTouch(before); this.liveThrough = stateMachine.revision;',
+        find: 'this.unsyncAll(before);',
+        replace: 'this.unsyncAll(before); this.liveThrough = stateMachine.revision;',
       },
       {
         file: hub,
-        find: 'this.tellLive(found, before);',
-        replace: 'this.tellLive(found, before); this.liveThrough = found.through;',
+        find: 'this.deliverToSynced(found, before);',
+        replace: 'this.deliverToSynced(found, before); this.liveThrough = found.through;',
       },
     ],
   },
@@ -69,7 +69,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W3',
     name: 'a history page read for one watcher is delivered to others from its start',
-    edits: [{ file: hub, find: 'let at = bundle.indexBehind(progress.place);', replace: 'let at = 0;' }],
+    edits: [{ file: hub, find: 'let at = batch.indexAfter(progress.place);', replace: 'let at = 0;' }],
   },
   {
     id: 'W4',
@@ -77,7 +77,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/reading/revisions.ts',
-        find: 'const failure = error ?? compactedSince(source, place);',
+        find: 'const failure = error ?? compactedSince(source, position);',
         replace: 'const failure = error;',
       },
     ],
@@ -88,7 +88,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: fromHistory,
-        find: 'if (!watcher.isBlocked && !left.has(watcher)) {',
+        find: 'if (!watcher.isBlocked && !skipped.has(watcher)) {',
         replace: 'if (listeners.size > 0) {',
       },
     ],
@@ -159,7 +159,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'watcher.cancelStart = this.options.awaitReadPoint(() => {',
+        find: 'watcher.cancelStart = this.options.awaitReadBarrier(() => {',
         replace: '((begin: () => void) => begin())(() => {',
       },
     ],
@@ -171,10 +171,10 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: subscription,
-        find: 'this.place = { revision };\n    }\n    const position',
-        replace: '}\n    this.place = { revision };\n    const position',
+        find: 'this.cursor = { revision };\n    }\n    const position',
+        replace: '}\n    this.cursor = { revision };\n    const position',
       },
-      { file: subscription, find: 'this.setReason ??= frame.reason;', replace: '' },
+      { file: subscription, find: 'this.snapshotReason ??= frame.reason;', replace: '' },
     ],
   },
 ];

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
-import { PromiseTimes } from '../../src/raft/promise-times.js';
+import { LeaseAcks } from '../../src/raft/lease-acks.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const voters = ['n1', 'n2', 'n3'];
@@ -186,7 +186,7 @@ describe('a member that has heard from a leader', () => {
 });
 
 test('a promise in response to a resent heartbeat counts from the first copy', () => {
-  const times = new PromiseTimes();
+  const times = new LeaseAcks();
   times.sent(1, 100);
   times.promised(1);
   times.sent(1, 150);

@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { termMax } from '../../src/base/terms.js';
+import { termMax } from '../../src/base/term-limit.js';
 import { defaultRaftConfig, validateRaftConfig, type RaftConfig } from '../../src/raft/config.js';
 import { VirtualCluster } from './virtual-cluster.js';
 

@@ -203,8 +203,14 @@ describe('replication by the leader', () => {
       leaderTerm: undefined,
     });
     expect(cluster.raft('n1').progress()[0]).toMatchObject({ peer: 'n2', matchIndex: 1 });
-    const answer = { ...result, kind: 'heartbeatResult', round: 99, commitIndex: 0, commitTerm: 0 } as const;
-    const round = { kind: 'message', message: answer } as const;
+    const response = {
+      ...result,
+      kind: 'heartbeatResult',
+      round: 99,
+      commitIndex: 0,
+      commitTerm: 0,
+    } as const;
+    const round = { kind: 'message', message: response } as const;
     expect(() => cluster.step('n1', round)).toThrow(/acknowledges round 99/);
   });
 

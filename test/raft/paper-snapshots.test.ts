@@ -440,9 +440,9 @@ describe('a snapshot at the member that installs it', () => {
 
 describe('a member that has lost its log', () => {
   /** All have entries 1 to 4; then n3 loses its log and its store, and has recovered. */
-  function withDamaged(): VirtualCluster {
+  function withCorrupted(): VirtualCluster {
     const cluster = led();
-    cluster.damage('n3', { keepsStore: false });
+    cluster.corrupt('n3', { keepsStore: false });
     for (const peer of ['n1', 'n2']) cluster.hello('n3', peer);
     expect(cluster.recover('n3')).toBe(true);
     return cluster;
@@ -451,7 +451,7 @@ describe('a member that has lost its log', () => {
   it('is known to have nothing, whatever it acknowledged before', () => {
     const cluster = led();
     expect(progressOf(cluster, 'n3')).toMatchObject({ mode: 'replicate', matchIndex: 4, resetCount: 0 });
-    cluster.damage('n3', { keepsStore: false });
+    cluster.corrupt('n3', { keepsStore: false });
     cluster.hello('n3', 'n1');
     expect(progressOf(cluster, 'n3')).toMatchObject({ mode: 'probe', matchIndex: 0, resetCount: 1 });
     cluster.pass(100);
@@ -460,7 +460,7 @@ describe('a member that has lost its log', () => {
 
   it('is no target of a transfer of leadership any more', () => {
     const cluster = led();
-    cluster.damage('n3', { keepsStore: false });
+    cluster.corrupt('n3', { keepsStore: false });
     cluster.step('n1', { kind: 'transferLeadership', to: 'n3' });
     expect(cluster.raft('n1').isTransferring).toBe(true);
     cluster.hello('n3', 'n1');
@@ -476,14 +476,14 @@ describe('a member that has lost its log', () => {
     cluster.persist('n3');
     cluster.stabilize();
     expect(progressOf(cluster, 'n3').matchIndex).toBe(5);
-    cluster.damage('n3', { keepsStore: true });
+    cluster.corrupt('n3', { keepsStore: true });
     for (const peer of ['n1', 'n2']) cluster.hello('n3', peer);
     cluster.persist('n1');
     expect(cluster.raft('n1').commitIndex, 'only n1 has entry 5').toBe(4);
   });
 
   it('grants no vote or pre-vote until it has caught up, but reports its term', () => {
-    const cluster = withDamaged();
+    const cluster = withCorrupted();
     cluster.now += 10_000;
     const log = { lastLogIndex: 9, lastLogTerm: 8 };
     const preVote = { kind: 'preVote', from: 'n2', to: 'n3', term: 9, ...log } as const;
@@ -502,7 +502,7 @@ describe('a member that has lost its log', () => {
   });
 
   it('does not vote in the term in which it may have voted before, caught up or not', () => {
-    const cluster = withDamaged();
+    const cluster = withCorrupted();
     cluster.step('n3', { kind: 'caughtUp' });
     cluster.now += 10_000;
     const log = { lastLogIndex: 9, lastLogTerm: 1, leadershipTransfer: true };
@@ -512,7 +512,7 @@ describe('a member that has lost its log', () => {
   });
 
   it('does not campaign, even when asked by TimeoutNow', () => {
-    const cluster = withDamaged();
+    const cluster = withCorrupted();
     cluster.crash('n1');
     cluster.crash('n2');
     cluster.step('n3', { kind: 'peerDown', peer: 'n1' });
@@ -529,7 +529,7 @@ describe('a member that has lost its log', () => {
   });
 
   it('follows, acknowledges and reads as any other, and its acknowledgements count', () => {
-    const cluster = withDamaged();
+    const cluster = withCorrupted();
     cluster.crash('n2');
     cluster.propose('n1', 'd');
     cluster.pass(300);
@@ -547,7 +547,7 @@ describe('a member that has lost its log', () => {
     cluster.propose('n1', 'd');
     cluster.stabilize();
     expect(cluster.raft('n1').commitIndex).toBe(5);
-    cluster.damage('n3', { keepsStore: false });
+    cluster.corrupt('n3', { keepsStore: false });
     for (const peer of ['n1', 'n2']) cluster.hello('n3', peer);
     cluster.passes = ({ from, to }) => from !== 'n1' && to !== 'n1';
     expect(cluster.recover('n3')).toBe(true);
@@ -562,7 +562,7 @@ describe('a member that has lost its log', () => {
   it('needs a snapshot if the others have truncated their logs, and is still catching up afterwards', () => {
     const cluster = led();
     for (const nodeId of ['n1', 'n2']) cluster.truncate(nodeId, 4);
-    cluster.damage('n3', { keepsStore: false });
+    cluster.corrupt('n3', { keepsStore: false });
     for (const peer of ['n1', 'n2']) cluster.hello('n3', peer);
     cluster.recover('n3');
     cluster.pass(200);

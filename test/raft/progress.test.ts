@@ -54,15 +54,15 @@ class Exchange {
     const { progress } = this;
     const wasSnapshot = progress.mode === 'snapshot';
     this.act(step);
-    const isAnswer = wasSnapshot || step.kind === 'answer';
-    holds(progress.mode !== 'snapshot' || isAnswer, 'a snapshot only for its own answer');
+    const isResponse = wasSnapshot || step.kind === 'answer';
+    holds(progress.mode !== 'snapshot' || isResponse, 'a snapshot only for its own answer');
     this.check();
   }
 
   private act(step: Event): void {
     const { progress } = this;
     if (step.kind === 'send') this.send(step.bytes);
-    else if (step.kind === 'answer') this.answer(step.position, step.keep);
+    else if (step.kind === 'answer') this.response(step.position, step.keep);
     else if (step.kind === 'lose') this.network.splice(step.position % (this.network.length || 1), 1);
     else if (step.kind === 'linkDown') progress.pause();
     else if (step.kind === 'linkUp') progress.becomeProbe();
@@ -100,9 +100,9 @@ class Exchange {
   settle(lastIndex: number): void {
     for (let round = 0; round < 2_000 && this.progress.matchIndex < lastIndex; round++) {
       if (this.progress.mode === 'snapshot') this.snapshotEnds(true);
-      else if (this.network.length > 0) this.answer(0, false);
+      else if (this.network.length > 0) this.response(0, false);
       else if (this.progress.mode === 'probe') this.progress.resumeProbe();
-      else if (this.progress.isBehindSent) {
+      else if (this.progress.hasUnacknowledged) {
         this.network.push({ prev: this.progress.nextIndex - 1, last: this.progress.nextIndex - 1 });
       }
       if (this.progress.nextIndex <= lastIndex) this.send(1);
@@ -119,7 +119,7 @@ class Exchange {
     progress.sent(index, bytes);
   }
 
-  private answer(position: number, keep: boolean): void {
+  private response(position: number, keep: boolean): void {
     const at = position % (this.network.length || 1);
     const message = this.network[at];
     if (message === undefined) return;
@@ -227,7 +227,7 @@ describe('progress of a peer that needs a snapshot', () => {
     progress.pause();
     expect(progress.acknowledged(4)).toBe(true);
     expect([progress.mode, progress.matchIndex, progress.nextIndex]).toEqual(['snapshot', 4, 5]);
-    expect([progress.canSend(1, limits), progress.isBehindSent]).toEqual([false, false]);
+    expect([progress.canSend(1, limits), progress.hasUnacknowledged]).toEqual([false, false]);
     expect(() => progress.sent(6, 1)).toThrow(/needs a snapshot first/);
   });
 

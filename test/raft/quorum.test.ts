@@ -23,9 +23,9 @@ function isQuorum(set: ReadonlySet<NodeId>, { voters: incoming, outgoingVoters }
 
 describe('quorum', () => {
   it('is won by a quorum of votes, and lost once no quorum is possible (§4.3)', () => {
-    const answers = fc.dictionary(fc.constantFrom(...nodeIds, 'l', 'stranger'), fc.boolean());
+    const responses = fc.dictionary(fc.constantFrom(...nodeIds, 'l', 'stranger'), fc.boolean());
     fc.assert(
-      fc.property(configurations, answers, (configuration, given) => {
+      fc.property(configurations, responses, (configuration, given) => {
         const votes = new Map(Object.entries(given));
         const granted = new Set([...votes].filter(([, yes]) => yes).map(([node]) => node));
         const possible = new Set([...nodeIds, 'l'].filter((node) => votes.get(node) !== false));

@@ -142,18 +142,18 @@ class RandomRun {
     }
     this.snapshots.act(nodeId);
     if (isUp && cluster.member(nodeId).raft === undefined) return;
-    const dice = prng.integer(0, 99);
-    if (dice < 55) this.deliver();
-    else if (dice < 70) {
+    const rng = prng.integer(0, 99);
+    if (rng < 55) this.deliver();
+    else if (rng < 70) {
       if (!prng.chance(faults.slowDisk)) while (cluster.persist(nodeId));
       else cluster.persist(nodeId);
     } else if (!isUp) {
       if (prng.chance(0.05)) this.restart(nodeId);
-    } else if (dice < 76) cluster.apply(nodeId, prng.integer(1, 5));
-    else if (dice < 79) cluster.answerRead(nodeId);
-    else if (dice < 84) this.propose();
-    else if (dice < 88) this.read(nodeId);
-    else if (dice < 98) this.pass(prng.integer(0, this.tempoMs));
+    } else if (rng < 76) cluster.apply(nodeId, prng.integer(1, 5));
+    else if (rng < 79) cluster.answerRead(nodeId);
+    else if (rng < 84) this.propose();
+    else if (rng < 88) this.read(nodeId);
+    else if (rng < 98) this.pass(prng.integer(0, this.tempoMs));
     else this.hint(nodeId);
   }
 
@@ -207,9 +207,9 @@ class RandomRun {
   private hint(nodeId: NodeId): void {
     const { prng } = this;
     const peer = prng.pick(this.nodeIds);
-    const dice = prng.integer(0, 9);
-    if (dice < 4) this.input(nodeId, { kind: 'peerDown', peer });
-    else if (dice < 8) this.input(nodeId, { kind: 'peerUp', peer });
+    const rng = prng.integer(0, 9);
+    if (rng < 4) this.input(nodeId, { kind: 'peerDown', peer });
+    else if (rng < 8) this.input(nodeId, { kind: 'peerUp', peer });
     else if (prng.chance(0.5)) this.input(nodeId, { kind: 'transferLeadership' });
     else this.input(nodeId, { kind: 'transferLeadership', to: peer });
   }
@@ -217,18 +217,18 @@ class RandomRun {
   /** Joins everything, isolates the node, or cuts one of its links, one way. */
   private cutOrJoin(nodeId: NodeId): void {
     const { prng } = this;
-    const dice = prng.integer(0, 9);
-    if (dice < 4) {
+    const rng = prng.integer(0, 9);
+    if (rng < 4) {
       this.cuts.clear();
       this.late.clear();
     }
-    if (dice === 4) {
+    if (rng === 4) {
       this.late.add(nodeId);
       this.strandedSteps = 400;
     }
-    for (const peer of dice < 7 ? this.nodeIds : [prng.pick(this.nodeIds)]) {
-      if (dice >= 4) this.cuts.add(`${nodeId}>${peer}`);
-      if (dice >= 4 && dice < 6) this.cuts.add(`${peer}>${nodeId}`);
+    for (const peer of rng < 7 ? this.nodeIds : [prng.pick(this.nodeIds)]) {
+      if (rng >= 4) this.cuts.add(`${nodeId}>${peer}`);
+      if (rng >= 4 && rng < 6) this.cuts.add(`${peer}>${nodeId}`);
     }
   }
 

@@ -53,19 +53,19 @@ class ChangingRun {
       return;
     }
     if (prng.chance(faults.cut)) this.cutOrJoin(nodeId);
-    const dice = prng.integer(0, 99);
-    if (dice < 60) {
+    const rng = prng.integer(0, 99);
+    if (rng < 60) {
       const position = prng.chance(0.3) ? prng.integer(0, cluster.network.length) : 0;
       cluster.deliver(position, { keep: prng.chance(0.05) });
       if (cluster.network.length > 400) cluster.network.splice(prng.integer(0, 399), 1);
     } else if (!isUp) {
       if (prng.chance(0.1)) cluster.restart(nodeId);
-    } else if (dice < 76) while (cluster.persist(nodeId));
-    else if (dice < 82) cluster.apply(nodeId);
-    else if (dice < 85) cluster.answerRead(nodeId);
-    else if (dice < 90) this.pass(prng.integer(0, 60));
-    else if (dice < 96) cluster.propose(cluster.leader?.nodeId ?? nodeId, `${++this.payloads}`);
-    else if (dice < 99) this.change();
+    } else if (rng < 76) while (cluster.persist(nodeId));
+    else if (rng < 82) cluster.apply(nodeId);
+    else if (rng < 85) cluster.answerRead(nodeId);
+    else if (rng < 90) this.pass(prng.integer(0, 60));
+    else if (rng < 96) cluster.propose(cluster.leader?.nodeId ?? nodeId, `${++this.payloads}`);
+    else if (rng < 99) this.change();
     else cluster.step(nodeId, { kind: 'transferLeadership' });
   }
 

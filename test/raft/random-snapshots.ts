@@ -47,7 +47,7 @@ export class SnapshotFaults {
   private readonly coverage: SnapshotCoverage;
   private readonly nextRequestId: () => number;
   private readonly truncates: number;
-  private readonly damages: number;
+  private readonly corruptions: number;
   private readonly strays: number;
   private readonly late: { to: NodeId; snapshot: VirtualSnapshot }[] = [];
 
@@ -58,7 +58,7 @@ export class SnapshotFaults {
     this.coverage = coverage;
     this.nextRequestId = nextRequestId;
     this.truncates = prng.chance(0.7) ? prng.fraction() * 0.05 : 0;
-    this.damages = prng.chance(0.4) ? prng.fraction() * 0.004 : 0;
+    this.corruptions = prng.chance(0.4) ? prng.fraction() * 0.004 : 0;
     this.strays = prng.chance(0.5) ? prng.fraction() * 0.1 : 0;
     cluster.slowSendings = true;
   }
@@ -67,7 +67,7 @@ export class SnapshotFaults {
   act(nodeId: NodeId): void {
     const { prng } = this;
     if (prng.chance(this.truncates)) this.truncate(nodeId);
-    if (prng.chance(this.damages)) this.damage(nodeId);
+    if (prng.chance(this.corruptions)) this.corrupt(nodeId);
     if (prng.chance(0.04)) this.endSending();
     if (prng.chance(this.strays)) this.takeStray(nodeId);
     if (prng.chance(0.01 + this.strays)) this.deliverLate();
@@ -171,14 +171,16 @@ export class SnapshotFaults {
   }
 
   /** Corrupts at most a minority, so that committed entries survive on another disk. */
-  private damage(nodeId: NodeId): void {
+  private corrupt(nodeId: NodeId): void {
     const { prng, cluster } = this;
     const voters = [...cluster.members.values()].filter((member) => cluster.isVoter(member.nodeId));
-    const damaged = voters.filter(({ isCatchingUp, recovering }) => isCatchingUp || recovering !== undefined);
-    const damagedMax = Math.ceil(voters.length / 2) - 1;
+    const corrupted = voters.filter(
+      ({ isCatchingUp, recovering }) => isCatchingUp || recovering !== undefined,
+    );
+    const corruptedMax = Math.ceil(voters.length / 2) - 1;
     if (this.nodeIds.length < 2 || cluster.member(nodeId).recovering !== undefined) return;
-    if (cluster.isVoter(nodeId) && damaged.length >= damagedMax) return;
-    cluster.damage(nodeId, { keepsStore: prng.chance(0.5) });
+    if (cluster.isVoter(nodeId) && corrupted.length >= corruptedMax) return;
+    cluster.corrupt(nodeId, { keepsStore: prng.chance(0.5) });
     this.coverage.logsLost++;
   }
 

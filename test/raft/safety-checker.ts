@@ -121,8 +121,8 @@ export class SafetyChecker {
         `durable ack: ${message.from} acknowledged ${message.matchIndex}, its disk ends at ${lastIndex}`,
       );
     }
-    const speaksOfTerm = message.kind !== 'preVote' && message.kind !== 'preVoteResult';
-    if (speaksOfTerm && hardState.currentTerm < message.term) {
+    const carriesTerm = message.kind !== 'preVote' && message.kind !== 'preVoteResult';
+    if (carriesTerm && hardState.currentTerm < message.term) {
       this.fail(
         `durable term: ${message.from} speaks in ${message.term}, its disk knows ${hardState.currentTerm}`,
       );

@@ -96,7 +96,7 @@ class ScenarioRunner {
       truncate: () => this.cluster.truncate(first, Number(second)),
       snapshots: () => (this.cluster.slowSendings = first === 'slow'),
       snapshot: () => this.snapshot(first, second === 'lost'),
-      damage: () => this.cluster.damage(first, { keepsStore: second === 'store' }),
+      damage: () => this.cluster.corrupt(first, { keepsStore: second === 'store' }),
       hello: () => words.slice(1).forEach((peer) => this.cluster.hello(first, peer)),
       recover: () => this.recover(first),
       catchup: () => this.cluster.catchUp(first, Number(second)),
@@ -167,7 +167,7 @@ class ScenarioRunner {
   }
 
   private persist(nodeId: NodeId, count: number): void {
-    for (let unit = 0; unit < count && this.cluster.persist(nodeId); unit++);
+    for (let write = 0; write < count && this.cluster.persist(nodeId); write++);
   }
 
   private snapshot(link: string, isLost: boolean): void {

@@ -97,7 +97,7 @@ export function inputText(input: VirtualInput): string {
 export function outputLines(output: Output): string[] {
   const lines: string[] = [];
   if (output.proposal?.accepted === false) lines.push(`refuses: ${output.proposal.reason}`);
-  if (output.persist !== undefined) lines.push(unitText(output, output.persist.sequence));
+  if (output.persist !== undefined) lines.push(writeText(output, output.persist.sequence));
   for (const message of output.messages) lines.push(`sends ${messageText(message)}`);
   for (const message of output.messagesAfterPersist) lines.push(`sends when durable ${messageText(message)}`);
   if (output.committed.length > 0) lines.push(`applies ${entriesText(output.committed)}`);
@@ -112,7 +112,7 @@ export function outputLines(output: Output): string[] {
   return lines;
 }
 
-function unitText(output: Output, sequence: number): string {
+function writeText(output: Output, sequence: number): string {
   const parts: string[] = [];
   const { hardState, truncateSuffix, entries } = output;
   if (hardState !== undefined) {

@@ -159,7 +159,7 @@ export class VirtualCluster {
       throw new Error(`a contradiction that is none: ${JSON.stringify(output.contradiction)}`);
     }
     this.onStep(member, input, output);
-    this.carryOut(member, output, before.commitIndex);
+    this.execute(member, output, before.commitIndex);
     if (this.options.leaderLease === true) this.checker.noteLeases(this.running, this.now);
     return output;
   }
@@ -167,10 +167,10 @@ export class VirtualCluster {
   /** Makes the oldest pending WAL write durable. Returns false if there is none. */
   persist(nodeId: NodeId): boolean {
     const member = this.member(nodeId);
-    const unit = member.disk.complete();
-    if (unit === undefined) return false;
-    for (const message of unit.messages) this.send(member, message);
-    if (member.raft !== undefined) this.step(nodeId, { kind: 'persisted', ...unit.persist });
+    const write = member.disk.complete();
+    if (write === undefined) return false;
+    for (const message of write.messages) this.send(member, message);
+    if (member.raft !== undefined) this.step(nodeId, { kind: 'persisted', ...write.persist });
     return true;
   }
 
@@ -331,7 +331,7 @@ export class VirtualCluster {
   }
 
   /** Simulates corruption: the log and optionally the store are lost, and the process and its links end. */
-  damage(nodeId: NodeId, options: { keepsStore: boolean }): void {
+  corrupt(nodeId: NodeId, options: { keepsStore: boolean }): void {
     const member = this.member(nodeId);
     this.crash(nodeId);
     this.network = this.network.filter(({ from, to }) => from !== nodeId && to !== nodeId);
@@ -374,13 +374,13 @@ export class VirtualCluster {
   catchUp(nodeId: NodeId, requestId: number): boolean {
     const member = this.member(nodeId);
     if (member.raft === undefined || !member.isCatchingUp) return false;
-    const answer = member.catchUpRead === undefined ? 'failed' : member.reads.get(member.catchUpRead);
-    if (answer === 'failed') {
+    const response = member.catchUpRead === undefined ? 'failed' : member.reads.get(member.catchUpRead);
+    if (response === 'failed') {
       member.catchUpRead = requestId;
       this.step(nodeId, { kind: 'readIndex', requestId });
       return false;
     }
-    if (answer === undefined || answer > member.applied.length) return false;
+    if (response === undefined || response > member.applied.length) return false;
     member.isCatchingUp = false;
     this.step(nodeId, { kind: 'caughtUp' });
     return true;
@@ -401,7 +401,7 @@ export class VirtualCluster {
     member.reads.clear();
   }
 
-  private carryOut(member: VirtualMember, output: Output, commitIndexBefore: LogIndex): void {
+  private execute(member: VirtualMember, output: Output, commitIndexBefore: LogIndex): void {
     const raft = this.raft(member.nodeId);
     const { checker } = this;
     member.lastOutput = output;

@@ -21,7 +21,7 @@ interface Unit {
   readonly messages: Message[];
 }
 
-export interface DurableUnit {
+export interface DurableWrite {
   readonly persist: Persist;
   readonly messages: readonly Message[];
 }
@@ -33,14 +33,14 @@ export class VirtualDisk {
   baseTerm: Term = 0;
   /** Entry i is at i-1-baseIndex. */
   entries: LogEntry[] = [];
-  private units: Unit[] = [];
+  private writes: Unit[] = [];
 
   get lastIndex(): LogIndex {
     return this.baseIndex + this.entries.length;
   }
 
   get unitsUnderWay(): number {
-    return this.units.length;
+    return this.writes.length;
   }
 
   /** Takes what an output wants durable. Returns the messages that need not wait. */
@@ -48,30 +48,30 @@ export class VirtualDisk {
     const { persist, messagesAfterPersist } = output;
     if (persist !== undefined) {
       const { hardState, truncateSuffix, entries } = output;
-      this.units.push({ persist, hardState, truncateSuffix, entries, messages: [...messagesAfterPersist] });
+      this.writes.push({ persist, hardState, truncateSuffix, entries, messages: [...messagesAfterPersist] });
       return [];
     }
-    const last = this.units.at(-1);
+    const last = this.writes.at(-1);
     if (last === undefined) return messagesAfterPersist;
     last.messages.push(...messagesAfterPersist);
     return [];
   }
 
   /** Makes the oldest pending write durable. */
-  complete(): DurableUnit | undefined {
-    const unit = this.units.shift();
-    if (unit === undefined) return undefined;
-    if (unit.hardState !== undefined) this.hardState = unit.hardState;
-    if (unit.truncateSuffix !== undefined) this.entries.length = unit.truncateSuffix - 1 - this.baseIndex;
-    for (const entry of unit.entries) {
+  complete(): DurableWrite | undefined {
+    const write = this.writes.shift();
+    if (write === undefined) return undefined;
+    if (write.hardState !== undefined) this.hardState = write.hardState;
+    if (write.truncateSuffix !== undefined) this.entries.length = write.truncateSuffix - 1 - this.baseIndex;
+    for (const entry of write.entries) {
       if (entry.index !== this.lastIndex + 1) throw new Error(`entry ${entry.index} leaves a gap on disk`);
       this.entries.push(entry);
     }
-    return unit;
+    return write;
   }
 
   crash(): void {
-    this.units = [];
+    this.writes = [];
   }
 
   read(request: ReadEntriesRequest): LogEntry[] {
@@ -104,7 +104,7 @@ export class VirtualDisk {
 
   /** Replaces the log and all pending writes with an empty log. */
   replace({ hardState, log }: RecoveredState): void {
-    this.units = [];
+    this.writes = [];
     this.hardState = hardState;
     this.baseIndex = log.baseIndex;
     this.baseTerm = log.baseTerm;

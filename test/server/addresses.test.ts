@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { addressFault, splitAddress } from '../../src/server/config/address.js';
+import { addressProblem, splitAddress } from '../../src/server/config/address.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
-import { listenOnceKnown } from '../../src/server/listening.js';
+import { listenWhenResolvable } from '../../src/server/listen-address.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import {
   encodeMembers,
@@ -23,17 +23,17 @@ describe('an address', () => {
     ['10.0.0.1:1', '10.0.0.1', 1],
     ['[::1]:65535', '::1', 65535],
   ])('accepts %s', (text, host, port) => {
-    expect(addressFault(text)).toBeUndefined();
+    expect(addressProblem(text)).toBeUndefined();
     expect(splitAddress(text)).toEqual({ host, port });
   });
 
   test.each(['', 'localhost', ':1', 'a b:1', 'http://a:1', '::1:7', '[::1]', 'a:1:2', '[x]:1', 'a:123456'])(
     'rejects %j',
-    (text) => expect(addressFault(text)).toBe('must be host:port'),
+    (text) => expect(addressProblem(text)).toBe('must be host:port'),
   );
 
   test.each(['a:0', 'a:65536'])('rejects %j for its port', (text) => {
-    expect(addressFault(text)).toMatch(/^must have a port of 1 to 65535, not \d+$/);
+    expect(addressProblem(text)).toMatch(/^must have a port of 1 to 65535, not \d+$/);
   });
 });
 
@@ -80,7 +80,7 @@ describe('member addresses', () => {
         ? { ...member, nodeId: 'n2.0a1b2c3d', instanceId: '0a1b2c3d'.repeat(4) }
         : member,
     );
-    view.heard('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
+    view.recordClaim('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
     expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2.0a1b2c3d']);
   });
 });
@@ -139,7 +139,10 @@ describe('membership', () => {
     const view = formed();
     const more = { ...first, members: [...first.members, joined] };
     expect(view.voters).toEqual([['n1', 'n2']]);
-    expect([view.heard('n2', claimOf(more, 9)), view.heard('n3', claimOf(first, 8))]).toEqual([true, false]);
+    expect([view.recordClaim('n2', claimOf(more, 9)), view.recordClaim('n3', claimOf(first, 8))]).toEqual([
+      true,
+      false,
+    ]);
     expect(view.voters).toEqual([['n1', 'n2', 'n3']]);
     expect(view.addressOf('n3')).toBe('n3:1');
   });
@@ -147,31 +150,31 @@ describe('membership', () => {
   test('an uncommitted membership hides no member once its sender has retracted it', () => {
     const view = formed();
     const heir = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
-    view.heard('n4', claimOf({ ...first, members: [...first.members, heir] }, 100, false));
+    view.recordClaim('n4', claimOf({ ...first, members: [...first.members, heir] }, 100, false));
     expect(view.others).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
     // Another leader overwrote its entry, and it has repeated the handshake.
-    expect(view.heard('n4', claimOf(first, 8, false))).toBe(true);
+    expect(view.recordClaim('n4', claimOf(first, 8, false))).toBe(true);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
-    expect(view.heard('n4', undefined)).toBe(true);
+    expect(view.recordClaim('n4', undefined)).toBe(true);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
-    expect(view.heard('n4', undefined)).toBe(false);
+    expect(view.recordClaim('n4', undefined)).toBe(false);
   });
 
   test('an uncommitted membership becomes suspect when it makes a connected peer unreachable', () => {
     const view = formed();
     const elsewhere = first.members.map((member) => ({ ...member, address: 'n2:9', isMoved: true }));
     const claim = claimOf({ ...first, members: elsewhere.slice(1) }, 100, false);
-    view.heard('n4', claim);
+    view.recordClaim('n4', claim);
     expect(view.addressOf('n2')).toBe('n2:9');
-    expect(view.doubt('n3')).toBe(false);
+    expect(view.markUnreachable('n3')).toBe(false);
     expect(view.addressOf('n2')).toBe('n2:9');
-    expect([view.doubt('n2'), view.doubt('n2')]).toEqual([true, false]);
+    expect([view.markUnreachable('n2'), view.markUnreachable('n2')]).toEqual([true, false]);
     expect(view.addressOf('n2')).toBe('n2:2');
     // A peer that reports it again may be right.
-    view.heard('n4', claim);
+    view.recordClaim('n4', claim);
     expect(view.addressOf('n2')).toBe('n2:9');
     // Equally new, and committed.
-    view.heard('n2', claimOf({ ...first, members: [...first.members, joined] }, 100));
+    view.recordClaim('n2', claimOf({ ...first, members: [...first.members, joined] }, 100));
     expect([view.addressOf('n2'), view.addressOf('n3')]).toEqual(['n2:2', 'n3:1']);
   });
 
@@ -183,23 +186,23 @@ describe('membership', () => {
     // The leader that moved n2 was lost before any other node had the entry.
     follow(view, { ...first, members: elsewhere }, 7);
     expect(view.addressOf('n2')).toBe('n2:9');
-    expect([view.doubt('n2'), view.addressOf('n2')]).toEqual([true, 'n2:2']);
-    expect([view.doubt('n2'), view.addressOf('n2')]).toEqual([true, 'n2:9']);
-    view.doubt('n2');
+    expect([view.markUnreachable('n2'), view.addressOf('n2')]).toEqual([true, 'n2:2']);
+    expect([view.markUnreachable('n2'), view.addressOf('n2')]).toEqual([true, 'n2:9']);
+    view.markUnreachable('n2');
     view.apply({ index: 7, payload: encodeMembers({ ...first, members: elsewhere }) });
-    expect([view.addressOf('n2'), view.doubt('n2')]).toEqual(['n2:9', false]);
+    expect([view.addressOf('n2'), view.markUnreachable('n2')]).toEqual(['n2:9', false]);
   });
 
   test('a repair waits for the committed members, whatever a deposed leader has in its log', () => {
     const view = formed();
     const joining = { ...first, members: [...first.members, { ...joined, role: 'joining' as const }] };
     // Many of n1's entries were never committed. One is a change with a higher index than the committed one.
-    view.heard('n1', claimOf(joining, 100, false));
+    view.recordClaim('n1', claimOf(joining, 100, false));
     const fourth = { ...joined, nodeId: 'n4', address: 'n4:1' };
-    view.heard('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
+    view.recordClaim('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
     expect(new Set(view.voters.flat())).toEqual(new Set(['n1', 'n2', 'n3', 'n4']));
     // A member whose removal is committed does not count, nor does a report that relies on it.
-    view.heard('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
+    view.recordClaim('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
     expect(view.voters).toEqual([['n4']]);
   });
 });
@@ -217,7 +220,7 @@ describe('the listen host name', () => {
       const error = errors[tries++];
       if (error !== undefined) throw error;
     };
-    await listenOnceKnown(
+    await listenWhenResolvable(
       listen,
       'me:1',
       (event) => events.push(event),

@@ -10,13 +10,16 @@ import { commandLevels } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { AnonymousLeases, type AnonymousLeasesOptions } from '../../src/server/operate/anonymous-leases.js';
+import {
+  AnonymousLeases,
+  type AnonymousLeasesOptions,
+} from '../../src/server/observability/anonymous-leases.js';
 import { systemEntropy } from '../../src/server/platform.js';
 import { startServer, type RunningServer } from '../../src/server/server.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
-import { authorityOf, issued } from '../certificates/helpers.js';
-import { patienceMs, until } from '../waiting.js';
+import { caOf, issued } from '../certificates/helpers.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 
 const closers: (() => unknown)[] = [];
 afterEach(async () => {
@@ -24,16 +27,16 @@ afterEach(async () => {
 });
 
 function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-anonymous-'));
-  closers.push(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-anonymous-'));
+  closers.push(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
 }
 
 test('anonymous leases are revoked with their keys, and those of users stay', async () => {
-  const folder = newFolder();
-  const certs = join(folder, 'certs');
+  const directory = newFolder();
+  const certs = join(directory, 'certs');
   mkdirSync(certs);
-  const authority = authorityOf();
+  const authority = caOf();
   const { cert, key } = issued(authority, 'node/n1', { hosts: ['127.0.0.1'] });
   const files = { 'ca.crt': authority.pem, 'node-n1.crt': cert, 'node-n1.key': key };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(certs, name), text);
@@ -42,19 +45,19 @@ test('anonymous leases are revoked with their keys, and those of users stay', as
   const start = (clients: string): Promise<RunningServer> => {
     const members = [{ id: 'n1', address: endpoints[0] }];
     const cluster = parseClusterConfig({ name: 'shop', tls: { folder: certs, clients }, members }, 'test');
-    const dataDirectory = join(folder, 'n1');
+    const dataDirectory = join(directory, 'n1');
     return startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
   };
   const before = await start('none');
   const tls = issued(authority, 'user/orders');
   for (const [name, proof] of Object.entries({ orders: tls, anybody: { ca: authority.pem } })) {
-    await using client = await connect({ endpoints, tls: proof, timeoutMs: patienceMs });
+    await using client = await connect({ endpoints, tls: proof, timeoutMs: waitTimeoutMs });
     await client.put(name, 'here', { lease: await client.grantLease({ ttlMs: 3_600_000 }) });
   }
   await before.stop();
   const after = await start('required');
   closers.push(() => after.stop());
-  await using client = await connect({ endpoints, tls, timeoutMs: patienceMs });
+  await using client = await connect({ endpoints, tls, timeoutMs: waitTimeoutMs });
   await until(async () => (await client.get('anybody')) === undefined, 'the end of a lease of nobody');
   expect((await client.get('orders'))?.text()).toBe('here');
   expect(await client.leases()).toHaveLength(1);
@@ -70,7 +73,7 @@ interface Bench {
 }
 
 /** A leader with three leases, two of them anonymous. */
-function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?: string } = {}): Bench {
+function bench(directory: string, areLetIn: boolean, facts: { level?: number; role?: string } = {}): Bench {
   const { level = commandLevels.principal, role = 'leader' } = facts;
   const table = new LeaseTable();
   for (const id of [1, 2, 3]) table.grant(id, 1_000, 0, id === 2 ? 'kvorum://shop/user/orders' : undefined);
@@ -82,7 +85,7 @@ function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?
     entropy: systemEntropy,
     timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
     report: (event: NodeEvent) => void told.push(event),
-    disk: new NodeDisk(folder),
+    disk: new NodeDisk(directory),
     node: {
       raft: { leaderId: 'n1', role, currentTerm: 3 },
       stateMachine: { ...stateMachine, leasesAfter: (id: number, limit: number) => table.after(id, limit) },
@@ -100,15 +103,15 @@ function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?
 }
 
 test('the log warns in advance, and the leases are revoked once', () => {
-  const folder = newFolder();
-  const open = bench(folder, true);
+  const directory = newFolder();
+  const open = bench(directory, true);
   open.look();
-  open.leases.foretell();
+  open.leases.warnBeforeRestart();
   expect(open.told).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: true }]);
-  const follower = bench(folder, false, { role: 'follower' });
+  const follower = bench(directory, false, { role: 'follower' });
   follower.look();
   expect([follower.told.length, follower.asked]).toEqual([1, []]);
-  const closed = bench(folder, false);
+  const closed = bench(directory, false);
   expect(closed.told).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: false }]);
   expect(closed.asked).toEqual([]);
   closed.look();
@@ -121,14 +124,14 @@ test('the log warns in advance, and the leases are revoked once', () => {
 });
 
 test('no lease is revoked if certificates were always required, or if leases have no owners yet', () => {
-  const folder = newFolder();
-  const always = bench(folder, false);
+  const directory = newFolder();
+  const always = bench(directory, false);
   always.look();
   expect([always.told, always.asked]).toEqual([[], []]);
-  bench(folder, true);
-  const early = bench(folder, false, { level: commandLevels.principal - 1 });
+  bench(directory, true);
+  const early = bench(directory, false, { level: commandLevels.principal - 1 });
   early.look();
-  const raised = bench(folder, false);
+  const raised = bench(directory, false);
   raised.look();
   expect([early, raised].flatMap(({ told, asked }) => [...told, ...asked])).toEqual([]);
 });

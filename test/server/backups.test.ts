@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Backups } from '../../src/server/backup/backups.js';
-import type { StreamOut, StreamSource } from '../../src/server/front/streams.js';
+import type { StreamOut, StreamSource } from '../../src/server/api/streams.js';
 import { encodeBackupRequest } from '../../src/wire/clients/backups.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
 import { Bench, put } from '../kv/helpers.js';
@@ -60,7 +60,7 @@ class World {
           return () => (this.asked = this.asked.filter((other) => other !== ask));
         },
       },
-      { hasten: () => void this.hastened++, openView: () => bench.store.openView() },
+      { flushSoon: () => void this.hastened++, openView: () => bench.store.openView() },
       'shop',
     );
   }

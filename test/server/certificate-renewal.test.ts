@@ -6,15 +6,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Validity } from '../../src/certificates/issue.js';
-import { fingerprintOf } from '../../src/certificates/judge.js';
+import { fingerprintOf } from '../../src/certificates/verify.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
 import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
-import { loadTls } from '../../src/server/entrance.js';
+import { loadTls } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { OwnCertificates } from '../../src/server/operate/own-certificates.js';
+import { CertificateReloader } from '../../src/server/observability/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
-import type { TlsPolicy } from '../../src/transport/security.js';
+import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { makeCa, makeNode, makeUser, pemOf, usage, type Issued } from '../certificates/pki.js';
 
 const dayMs = 86_400_000;
@@ -27,22 +27,22 @@ const n1 = makeNode('n1', root, lasting(100));
 
 /** Files named as in a Kubernetes TLS secret. */
 function secretOf(trusted: readonly Issued[], ...chain: Issued[]): TlsConfig {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-renewal-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-renewal-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const files = { cert: 'tls.crt', key: 'tls.key' };
-  const tls: TlsConfig = { cluster: 'shop', folder, files, clients: 'required', names: new Map() };
+  const tls: TlsConfig = { cluster: 'shop', folder: directory, files, clients: 'required', names: new Map() };
   write(tls, { 'ca.crt': pemOf(...trusted), 'tls.crt': pemOf(...chain), 'tls.key': chain[0]?.keyPem ?? '' });
   return tls;
 }
 
-function write({ folder }: TlsConfig, files: Record<string, string>): void {
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+function write({ folder: directory }: TlsConfig, files: Record<string, string>): void {
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 }
 
 const load = (tls: TlsConfig, nowMs = startMs): TlsPolicy => loadTlsPolicy(tls, 'n1', nowMs, undefined);
 
 interface Watched {
-  readonly own: OwnCertificates;
+  readonly own: CertificateReloader;
   readonly events: NodeEvent[];
   readonly used: TlsPolicy[];
   /** Sets the clock, relative to the start, and runs the periodic check. */
@@ -62,7 +62,7 @@ function watch(tls: TlsConfig): Watched {
     version: () => versionOf(tls, 'n1'),
     use: (policy: TlsPolicy) => used.push(policy),
   };
-  const own = new OwnCertificates(options as never, load(tls), options.version());
+  const own = new CertificateReloader(options as never, load(tls), options.version());
   const pollAt = (elapsedMs: number): void => {
     nowMs = startMs + elapsedMs;
     poll();

@@ -36,12 +36,12 @@ describe('the id of a member', () => {
 
 describe('the bytes of a cluster file', () => {
   const load = (bytes: Uint8Array): unknown => {
-    const folder = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
     try {
-      writeFileSync(join(folder, 'cluster.json'), bytes);
-      return loadClusterFile(join(folder, 'cluster.json')).members;
+      writeFileSync(join(directory, 'cluster.json'), bytes);
+      return loadClusterFile(join(directory, 'cluster.json')).members;
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   };
   const text = `${JSON.stringify({ members }, null, 2).replaceAll('\n', '\r\n')}\r\n`;
@@ -145,8 +145,8 @@ describe('cluster file', () => {
       { members: Array.from({ length: 8 }, (_, i) => ({ id: `m${i}`, address: `h:${i + 1}` })) },
       /members/,
     ],
-  ])('names the field: %s', (_name, json, words) => {
-    expect(messageOf(json)).toMatch(words);
+  ])('names the field: %s', (_name, json, message) => {
+    expect(messageOf(json)).toMatch(message);
   });
 
   test.each([
@@ -180,8 +180,8 @@ describe('cluster file', () => {
       'test.json: raft has no field "heartBeat"; ' +
         `the fields are ${Object.keys(defaultNodeConfig.raft).join(', ')}`,
     ],
-  ])('explains what is wrong and what is expected: %j', (json, words) => {
-    expect(messageOf(json)).toContain(words);
+  ])('explains what is wrong and what is expected: %j', (json, message) => {
+    expect(messageOf(json)).toContain(message);
   });
 
   test('allows at most seven members', () => {

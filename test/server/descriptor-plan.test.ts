@@ -2,8 +2,8 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { planDescriptors, type DescriptorPlan } from '../../src/server/space/descriptor-plan.js';
-import { openFilesOfProcess, softLimitIn } from '../../src/server/space/open-files.js';
+import { planDescriptors, type DescriptorPlan } from '../../src/server/resources/descriptor-plan.js';
+import { openFilesOfProcess, softLimitIn } from '../../src/server/resources/open-files.js';
 
 const plan = (limit: number, openNow = 20, otherMembers = 2, clientsMax = 10_000) =>
   planDescriptors({ openFiles: { limit, source: 'the system', openNow }, otherMembers, clientsMax });

@@ -7,8 +7,8 @@ import { pino } from 'pino';
 import type { Logger } from '../../src/base/env.js';
 import { raftSettings } from '../../src/raft/config.js';
 import type { EventOf } from '../../src/server/events.js';
-import { EventLog } from '../../src/server/operate/event-log.js';
-import { nodeEventKinds, type KindByAnyone } from '../../src/server/operate/event-lines.js';
+import { EventLog } from '../../src/server/observability/event-log.js';
+import { nodeEventKinds, type KindByAnyone } from '../../src/server/observability/log-messages.js';
 import { VirtualTime } from './snapshot-world.js';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
@@ -18,10 +18,10 @@ const declarations = ['events.ts', 'event-lines.ts', 'event-log.ts'];
 
 function tellers(): string {
   return ['server', 'storage', 'transport']
-    .flatMap((folder) =>
-      readdirSync(`${source}${folder}`, { recursive: true, encoding: 'utf8' })
+    .flatMap((directory) =>
+      readdirSync(`${source}${directory}`, { recursive: true, encoding: 'utf8' })
         .filter((path) => path.endsWith('.ts') && !declarations.some((name) => path.endsWith(name)))
-        .map((path) => readFileSync(`${source}${folder}/${path}`, 'utf8')),
+        .map((path) => readFileSync(`${source}${directory}/${path}`, 'utf8')),
     )
     .join('\n');
 }
@@ -156,24 +156,24 @@ describe('the log', () => {
 });
 
 describe('log output caused by unauthenticated connections', () => {
-  const words = 'x'.repeat(1_000);
+  const message = 'x'.repeat(1_000);
   /** One event of each kind, at its maximum length. */
   const worst: { readonly [K in KindByAnyone]: (i: number) => EventOf<K> } = {
-    peerLinkClosed: (link) => ({ kind: 'peerLinkClosed', link, code: 'PROTOCOL', message: words }),
+    peerLinkClosed: (link) => ({ kind: 'peerLinkClosed', link, code: 'PROTOCOL', message }),
     buffersFull: (closed: number) => ({
       kind: 'buffersFull' as const,
       heldBytes: 9,
       bytesMax: 8,
       closed,
     }),
-    certificateRefused: () => ({ kind: 'certificateRefused', address: words, reason: words }),
-    httpRequestFailed: () => ({ kind: 'httpRequestFailed', path: words, error: words }),
-    memberChangeRefused: () => ({ kind: 'memberChangeRefused', code: 'DENIED', reason: words }),
+    certificateRefused: () => ({ kind: 'certificateRefused', address: message, reason: message }),
+    httpRequestFailed: () => ({ kind: 'httpRequestFailed', path: message, error: message }),
+    memberChangeRefused: () => ({ kind: 'memberChangeRefused', code: 'DENIED', reason: message }),
     formatRaiseRefused: (level) => ({
       kind: 'formatRaiseRefused',
       level,
       code: 'UNSUPPORTED',
-      reason: words,
+      reason: message,
     }),
   };
 

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { ServerEnv } from '../../src/server/events.js';
-import { FreeSpace } from '../../src/server/space/free-space.js';
-import { spareSegmentsMaxOf } from '../../src/server/space/log-retention.js';
+import { FreeSpace } from '../../src/server/resources/free-space.js';
+import { spareSegmentsMaxOf } from '../../src/server/resources/log-retention.js';
 
 const { segmentBytes } = defaultNodeConfig.wal;
 
@@ -29,12 +29,12 @@ test.each([
       isOverQuota: false,
       logBytes: 0,
       spareBytes: spares * segmentBytes,
-      noteRoom: (scarce: boolean) => void told.push(scarce),
+      setSpaceLow: (scarce: boolean) => void told.push(scarce),
     };
     const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
     space.check();
     expect(told).toEqual([isScarce]);
-    expect(space.claimHandOver()).toBe(isLow);
+    expect(space.claimTransferAttempt()).toBe(isLow);
   },
 );
 
@@ -55,7 +55,7 @@ test.each([
     },
     report: () => undefined,
   };
-  const wal = { isOverQuota: false, logBytes: 0, spareBytes: 0, noteRoom: () => undefined };
+  const wal = { isOverQuota: false, logBytes: 0, spareBytes: 0, setSpaceLow: () => undefined };
   const seen: number[] = [];
   const store = { reclaimSpace: (freeBytes: number) => void seen.push(freeBytes) };
   new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal, store).check();

@@ -3,10 +3,10 @@
 
 import { describe, expect, test } from 'vitest';
 import type { ClientCommand, Command } from '../../src/kv/commands.js';
-import type { ErrorAnswer } from '../../src/wire/clients/answers.js';
+import type { ErrorResponse } from '../../src/wire/clients/responses.js';
 import type { CountRequest, GetRequest, LeasesRequest } from '../../src/wire/clients/requests.js';
 import { command, ifRevision, put } from '../kv/helpers.js';
-import { FakeCaller } from './clients-world.js';
+import { FakeCaller } from './websocket-world.js';
 import { HeavyWorld } from './heavy-world.js';
 
 const mebibyte = 1_048_576;
@@ -37,8 +37,9 @@ describe('conflicts on a large value', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', mebibyte));
     const caller = new FakeCaller();
-    caller.roomBytes = 0;
-    for (let id = 1; id <= 32_000; id++) world.requests.answerWrite(conflictingWrite(caller, id), conflict);
+    caller.writableBytes = 0;
+    for (let id = 1; id <= 32_000; id++)
+      world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
     world.turns(10);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers).toEqual([]);
@@ -47,7 +48,7 @@ describe('conflicts on a large value', () => {
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers.length).toBe(32_000);
     expect(caller.answers[0]).toMatchObject({ kind: 'error', code: 'OVERLOADED', outcome: 'none' });
-    expect(world.machine.keptGroups).toBe(0);
+    expect(world.machine.pinnedMemtables).toBe(0);
   });
 
   test('are rejected together without creating an error for each', () => {
@@ -55,12 +56,19 @@ describe('conflicts on a large value', () => {
     const errors: unknown[] = [];
     const slow = new FakeCaller();
     const gone = new FakeCaller();
-    slow.roomBytes = 0;
-    gone.roomBytes = 0;
+    slow.writableBytes = 0;
+    gone.writableBytes = 0;
     for (const caller of [slow, gone]) {
       for (let requestId = 1; requestId <= 1_000; requestId++) {
         const give = (error: Error | undefined): void => void errors.push(error);
-        world.reads.readLater({ caller, requestId, deadlineMs: 1_000, key: 'big', revision: 1, give });
+        world.reads.readDeferred({
+          caller,
+          requestId,
+          deadlineMs: 1_000,
+          key: 'big',
+          revision: 1,
+          deliver: give,
+        });
       }
     }
     gone.isGone = true;
@@ -74,7 +82,7 @@ describe('conflicts on a large value', () => {
     world.apply(bigPut(1, 'big', mebibyte));
     world.apply(bigPut(2, 'big', 10));
     const caller = new FakeCaller();
-    for (let id = 1; id <= 100; id++) world.requests.answerWrite(conflictingWrite(caller, id), conflict);
+    for (let id = 1; id <= 100; id++) world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
     for (let before = 0; caller.answers.length < 100;) {
       world.turn();
       expect(caller.answers.length - before).toBeLessThanOrEqual(4);
@@ -91,7 +99,7 @@ describe('conflicts on a large value', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', 16_384));
     const caller = new FakeCaller();
-    for (let id = 1; id <= 100; id++) world.requests.answerWrite(conflictingWrite(caller, id), conflict);
+    for (let id = 1; id <= 100; id++) world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
     expect(caller.answers.length).toBe(64);
     world.turns(200);
     expect(caller.answers.length).toBe(100);
@@ -103,7 +111,7 @@ describe('reads of large values', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', mebibyte), command(put('small', 'v'), 2));
     const [slow, quick] = [new FakeCaller(), new FakeCaller()];
-    slow.roomBytes = 0;
+    slow.writableBytes = 0;
     for (let id = 1; id <= 1_000; id++) world.requests.receive(slow, get(id, 'big'));
     world.requests.receive(quick, get(1, 'small'));
     world.requests.receive(quick, get(2, 'big'));
@@ -111,7 +119,7 @@ describe('reads of large values', () => {
     expect(slow.answers).toEqual([]);
     expect(quick.answers.map(({ requestId }) => requestId)).toEqual([1, 2]);
     expect(world.store.bytesRead).toBeLessThan(2 * mebibyte);
-    slow.roomBytes = 1;
+    slow.writableBytes = 1;
     world.reads.drained();
     world.turns(5);
     expect(slow.answers.length).toBeGreaterThan(0);
@@ -125,7 +133,7 @@ describe('reads of large values', () => {
     world.requests.receive(caller, get(1, 'big', revision));
     world.turns(10);
     const [answer] = caller.answers;
-    return answer?.kind === 'got' ? answer.record?.value.length : (answer as ErrorAnswer).code;
+    return answer?.kind === 'got' ? answer.record?.value.length : (answer as ErrorResponse).code;
   }
 
   test('are served from the cache the next time, at revisions that had the value', () => {
@@ -163,10 +171,10 @@ describe('reads of large values', () => {
     lengthOf(world);
     const caller = new FakeCaller();
     // Like a real connection, it counts responses only at the end of their tick.
-    const answer = caller.answer.bind(caller);
-    caller.answer = (frame) => {
+    const answer = caller.respond.bind(caller);
+    caller.respond = (frame) => {
       answer(frame);
-      world.time.timers.defer(() => (caller.roomBytes = 0));
+      world.time.timers.defer(() => (caller.writableBytes = 0));
     };
     for (let id = 1; id <= 100; id++) world.requests.receive(caller, requestOf(id));
     world.turns(10);
@@ -197,7 +205,7 @@ describe('a read at an old revision', () => {
       world.turn();
       // Applied meanwhile: its memtable is freed once flushed, despite reads in progress.
       world.apply(command(put('other', 'v'), 1_000 + turns));
-      expect(world.machine.keptGroups).toBe(0);
+      expect(world.machine.pinnedMemtables).toBe(0);
     }
     expect(turns).toBeGreaterThan(10);
     expect(world.store.bytesAtOnceMax).toBeLessThanOrEqual(mebibyte + valueBytes);
@@ -212,16 +220,16 @@ describe('a read at an old revision', () => {
       world.requests.receive(caller, count(2, keys));
     }
     let atOnceMax = 0;
-    while (callers.some(({ answers }) => answers.length < 2)) {
+    while (callers.some(({ answers: responses }) => responses.length < 2)) {
       const { bytesRead } = world.store;
       world.turn();
       atOnceMax = Math.max(atOnceMax, world.store.bytesRead - bytesRead);
     }
     expect(atOnceMax).toBeGreaterThan(mebibyte);
     expect(atOnceMax).toBeLessThan(2.5 * mebibyte);
-    for (const { answers } of callers) {
+    for (const { answers: responses } of callers) {
       const counted = { kind: 'counted', revision: keys, count: keys };
-      expect(answers).toEqual([1, 2].map((requestId) => ({ ...counted, requestId })));
+      expect(responses).toEqual([1, 2].map((requestId) => ({ ...counted, requestId })));
     }
   });
 
@@ -241,7 +249,7 @@ describe('a read at an old revision', () => {
       world.turns(20);
       expect(world.store.fetches - fetches).toBeLessThanOrEqual(1);
       expect(caller.answers).toMatchObject([{ kind: 'error', requestId: 1 }]);
-      expect([world.reads.pendingReads, world.machine.keptGroups]).toEqual([0, 0]);
+      expect([world.reads.pendingReads, world.machine.pinnedMemtables]).toEqual([0, 0]);
     }
   });
 

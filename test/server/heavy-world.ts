@@ -4,11 +4,11 @@
 import { commandLevels } from '../../src/kv/format-level.js';
 import type { OrderedStore } from '../../src/kv/store.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { Proposals } from '../../src/server/front/proposals.js';
-import { Reads } from '../../src/server/front/reads.js';
-import { Requests } from '../../src/server/front/requests.js';
-import { Statuses } from '../../src/server/front/statuses.js';
-import { SessionOpenings } from '../../src/server/front/session-openings.js';
+import { Proposals } from '../../src/server/api/proposals.js';
+import { Reads } from '../../src/server/api/reads.js';
+import { Requests } from '../../src/server/api/requests.js';
+import { StatusRequests } from '../../src/server/api/status-requests.js';
+import { SessionLimiter } from '../../src/server/api/session-limiter.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
@@ -43,7 +43,7 @@ export class HeavyWorld {
   readonly machine: StateMachine;
   readonly reads: Reads;
   readonly requests: Requests;
-  readonly statuses: Statuses;
+  readonly statuses: StatusRequests;
   statusesMade = 0;
   raises = 0;
   private isWoken = false;
@@ -65,22 +65,26 @@ export class HeavyWorld {
       holdsLease: () => false,
       wake,
     });
-    this.statuses = new Statuses({ health: () => ({}) as never, status: () => this.makeStatus(), wake });
+    this.statuses = new StatusRequests({
+      health: () => ({}) as never,
+      status: () => this.makeStatus(),
+      wake,
+    });
     const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
       proposals: new Proposals(limits, commandLevels.principal),
       reads: this.reads,
       statuses: this.statuses,
       clock: this.time.clock,
-      openings: new SessionOpenings({ clock: this.time.clock, addressPercent: 25 }),
-      refuseWrite: () => undefined,
+      sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressPercent: 25 }),
+      checkWrite: () => undefined,
       slotOf: () => undefined,
       raiseFormat: (caller, { requestId }) => {
         this.raises++;
-        caller.answer({ kind: 'formatRaised', requestId, formatLevel: 1 });
+        caller.respond({ kind: 'formatRaised', requestId, formatLevel: 1 });
       },
       members: () => undefined,
-      damaged: (error) => {
+      corrupted: (error) => {
         throw error;
       },
       wake,
@@ -97,7 +101,7 @@ export class HeavyWorld {
   settleStore(): void {
     const operations = this.machine.freeze();
     if (operations === undefined) return;
-    this.store.writeBatch(operations, () => this.machine.writeResolved());
+    this.store.writeBatch(operations, () => this.machine.flushCompleted());
     this.store.drain();
     this.store.bytesRead = 0;
   }

@@ -4,9 +4,9 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { tablePrefixes } from '../../src/kv/pinned-view.js';
-import { folderRange } from '../../src/kv/records/schema.js';
-import { SavedReader, savedTables } from '../../src/kv/saved/reader.js';
-import type { SavedVersion } from '../../src/kv/saved/types.js';
+import { prefixRange } from '../../src/kv/records/schema.js';
+import { BackupStateReader, backupTables } from '../../src/kv/backup/reader.js';
+import type { SavedVersion } from '../../src/kv/backup/types.js';
 import type { StoreRecord, StoreView } from '../../src/kv/store.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
 import { pinDelayMsMax, pinIdleMsMax } from '../../src/server/replica/history-pins.js';
@@ -25,7 +25,7 @@ class World {
     const defer = (callback: () => void): void => void this.timers.push(callback);
     const env = {
       clock: { nowMs: () => this.nowMs, wallMs: () => 0 },
-      timers: { set, clear: () => undefined, defer, atTurnEnd: defer },
+      timers: { set, clear: () => undefined, defer, atTickEnd: defer },
     };
     const config = { store: { groupBytesMax: 1_000_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
     this.writer = new StoreWriter(
@@ -44,7 +44,7 @@ class World {
       const { revision } = this.bench.machine;
       this.bench.run(operation === 'compact' ? { kind: 'compact', revision } : operation);
     }
-    this.writer.hasten();
+    this.writer.flushSoon();
   }
 
   settle(): void {
@@ -66,7 +66,7 @@ class World {
     const all: StoreRecord[] = [];
     let failure: Error | undefined;
     const next = (): void =>
-      view.fetchRange(folderRange(prefix, all.at(-1)?.key ?? '', 300), (error, records) => {
+      view.fetchRange(prefixRange(prefix, all.at(-1)?.key ?? '', 300), (error, records) => {
         failure = error;
         all.push(...records);
         if (records.length > 0) next();
@@ -78,7 +78,7 @@ class World {
 
   /** The versions that a backup of the view saves. */
   save(view: StoreView, currentOnly: boolean): SavedVersion[] {
-    const reader = new SavedReader(view, currentOnly);
+    const reader = new BackupStateReader(view, currentOnly);
     const versions: SavedVersion[] = [];
     const next = (): void =>
       reader.next((error, part) => {
@@ -94,7 +94,7 @@ class World {
   /** Opens a view, and makes two of its three records of history removable. */
   pinBeforeCompaction(): StoreView {
     this.apply(put('a', '1'), put('a', '2'), put('a', '3'));
-    const view = this.writer.openView(savedTables);
+    const view = this.writer.openView(backupTables);
     this.settle();
     this.apply('compact');
     this.heartbeat();
@@ -131,7 +131,7 @@ describe('a view', () => {
   test('keeps a key current that is deleted, compacted and created again after it', () => {
     const world = new World();
     world.apply(put('a', 'old'), put('a', 'pinned'), put('b', 'gone'), del('b'));
-    const view = world.writer.openView(savedTables);
+    const view = world.writer.openView(backupTables);
     world.settle();
     world.apply(put('a', 'later'), del('a'), 'compact', put('a', 'again'), put('b', 'again'));
     world.heartbeat();
@@ -160,7 +160,7 @@ describe('a view', () => {
         );
         [[put('a', 'v')], ...before].forEach(run);
         const copy = world.bench.store.openView();
-        const view = world.writer.openView(savedTables);
+        const view = world.writer.openView(backupTables);
         world.settle();
         after.forEach(run);
         for (const currentOnly of [true, false]) {
@@ -211,7 +211,7 @@ describe('a view that delays a removal', () => {
     const world = new World();
     const view = world.pinBeforeCompaction();
     const errors: unknown[] = [];
-    view.fetchRange(folderRange('V/', '', 10), (error) => errors.push(error));
+    view.fetchRange(prefixRange('V/', '', 10), (error) => errors.push(error));
     world.writer.checkPins(true);
     world.heartbeat();
     const failure = {

@@ -2,21 +2,21 @@
 
 import { expect, it } from 'vitest';
 import { revisionToCompact } from '../../src/server/replica/history-retention.js';
-import { MomentTable } from '../../src/kv/tables/moments.js';
+import { RevisionTimeTable } from '../../src/kv/tables/revision-times.js';
 
 const hour = 3_600_000;
 const mebibyte = 1_048_576;
 
 /** One revision per second, each of which supersedes `bytes` bytes. */
 function stateOf(revision: number, bytes: number, compactedRevision = 0) {
-  const moments = new MomentTable();
-  for (let at = 0; at < revision; at++) moments.note(at, at * 1_000, at * 1_000, at * bytes);
+  const moments = new RevisionTimeTable();
+  for (let at = 0; at < revision; at++) moments.record(at, at * 1_000, at * 1_000, at * bytes);
   moments.compact(compactedRevision);
   return {
     revision,
     compactedRevision,
     supersededBytes: revision * bytes,
-    momentThrough: (timeMs: number, through: number) => moments.newestThrough(timeMs, through),
+    revisionTimeThrough: (timeMs: number, through: number) => moments.newestThrough(timeMs, through),
   };
 }
 

@@ -7,7 +7,7 @@ import { encodeTransaction } from '../../src/wire/commands/transactions.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import { command, ifRevision, put } from '../kv/helpers.js';
-import { clientHello, ClientsWorld } from './clients-world.js';
+import { clientHello, ClientsWorld } from './websocket-world.js';
 import { HeavyWorld } from './heavy-world.js';
 
 const mebibyte = 1_048_576;
@@ -131,7 +131,7 @@ describe('thousands of frames in one message', () => {
       expect(node.store.bytesAtOnceMax).toBeLessThan(2 * mebibyte);
       expect(node.statusesMade).toBeLessThanOrEqual(turns + 100);
       expect(node.raises).toBeLessThanOrEqual(4);
-      expect(node.machine.keptGroups).toBe(0);
+      expect(node.machine.pinnedMemtables).toBe(0);
     });
   }
 });

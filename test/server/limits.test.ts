@@ -6,10 +6,10 @@ import type { Setting } from '../../src/base/settings.js';
 import { watchWindowBytes } from '../../src/client/watch/subscription.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
-import { callerHeavyWaitingMax, heavyWaitingMax } from '../../src/server/front/heavy-reads.js';
-import { turnFramesMax } from '../../src/server/front/intake.js';
-import { connectionOpeningsMax } from '../../src/server/front/session-openings.js';
-import { loadingFilesMin } from '../../src/server/space/open-files.js';
+import { callerHeavyWaitingMax, heavyWaitingMax } from '../../src/server/api/heavy-reads.js';
+import { tickFramesMax } from '../../src/server/api/request-scheduler.js';
+import { connectionSessionsMax } from '../../src/server/api/session-limiter.js';
+import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
 import { wireLimits } from '../../src/wire/limits.js';
 
@@ -18,7 +18,7 @@ const rows = readFileSync(new URL('../../docs/limits.md', import.meta.url), 'utf
   .filter((line) => line.startsWith('| '));
 
 const mebibyte = 1_048_576;
-const words = (value: number): string =>
+const message = (value: number): string =>
   value % mebibyte === 0 ? `${value / mebibyte} MiB` : value.toLocaleString('en');
 
 function rowOf(start: string): string {
@@ -29,7 +29,7 @@ test.each(Object.entries<Setting>(nodeSettings.limits))(
   'limits.%s is documented with its default',
   (name, setting) => {
     const row = rows.find((line) => line.includes(`\`limits.${name}\``)) ?? '';
-    expect(row).toContain(name.endsWith('Percent') ? `${setting.default} %` : words(setting.default));
+    expect(row).toContain(name.endsWith('Percent') ? `${setting.default} %` : message(setting.default));
   },
 );
 
@@ -40,18 +40,18 @@ test.each([
   ['answers that one client', defaultTransportLimits.clientBufferedBytesMax],
   ['one message', wireLimits.messageBytesMax],
   ['one message', wireLimits.elementsMax],
-  ['handled in one turn', turnFramesMax],
+  ['handled in one turn', tickFramesMax],
   ['… waiting', heavyWaitingMax],
   ['… waiting', callerHeavyWaitingMax],
   ['… ranges of one', wireLimits.watchRangesMax],
   ['… ranges of one', wireLimits.streamArgumentBytesMax],
   ['… sent ahead', watchWindowBytes],
   ['of the cluster', kvLimits.sessionsMax],
-  ['opened on one connection', connectionOpeningsMax],
+  ['opened on one connection', connectionSessionsMax],
   ['writes of one session', kvLimits.sessionWindow],
   ['a key', kvLimits.keyBytesMax],
   ['a value', kvLimits.valueBytesMax],
   ['keys that one', kvLimits.commandKeysMax],
 ])('%s: %i', (start, value) => {
-  expect(rowOf(start)).toContain(words(value));
+  expect(rowOf(start)).toContain(message(value));
 });

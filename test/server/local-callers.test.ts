@@ -2,19 +2,19 @@
 
 import { describe, expect, it } from 'vitest';
 import type { ClientCommand } from '../../src/kv/commands.js';
-import type { Caller } from '../../src/server/front/caller.js';
-import { Dispatcher, type RequestFrame } from '../../src/server/front/dispatcher.js';
-import type { StreamCaller, StreamTopic } from '../../src/server/front/streams.js';
+import type { Caller } from '../../src/server/api/caller.js';
+import { Dispatcher, type RequestFrame } from '../../src/server/api/dispatcher.js';
+import type { StreamCaller, StreamTopic } from '../../src/server/api/streams.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { World } from '../../src/sim/run/world.js';
-import type { StreamData, StreamEnd } from '../../src/wire/clients/answers.js';
+import type { StreamData, StreamEnd } from '../../src/wire/clients/responses.js';
 import { backupTopic, encodeBackupRequest } from '../../src/wire/clients/backups.js';
 import type { OpenStream } from '../../src/wire/clients/requests.js';
 import { watchTopic } from '../../src/wire/clients/watches.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { command, put } from '../kv/helpers.js';
 import { planWith } from '../sim/regressions.js';
-import { FakeCaller } from './clients-world.js';
+import { FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
 
 class Reader extends FakeCaller implements StreamCaller {
@@ -24,7 +24,7 @@ class Reader extends FakeCaller implements StreamCaller {
     return this.frames.flatMap((frame) => (frame.kind === 'streamEnd' ? [frame.code] : []));
   }
 
-  give(frames: readonly (StreamData | StreamEnd)[]): void {
+  sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
     this.frames.push(...frames);
   }
 }

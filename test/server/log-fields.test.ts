@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { LogFields } from '../../src/base/env.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { EventLog } from '../../src/server/operate/event-log.js';
+import { EventLog } from '../../src/server/observability/event-log.js';
 import { VirtualTime } from './snapshot-world.js';
 
 function fieldsOf(event: NodeEvent): LogFields[] {

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PeerProgress } from '../../src/raft/raft.js';
-import { LogRetention, type LogRetentionContext } from '../../src/server/space/log-retention.js';
+import { LogRetention, type LogRetentionContext } from '../../src/server/resources/log-retention.js';
 
 interface Facts {
   readonly base: number;

@@ -1,7 +1,7 @@
 // The log sink never blocks on its reader, and never drops lines without reporting it.
 
 import { describe, expect, test } from 'vitest';
-import { LogSink, logBufferBytesMax, type LogOutput } from '../../src/server/operate/log-sink.js';
+import { LogSink, logBufferBytesMax, type LogOutput } from '../../src/server/observability/log-sink.js';
 import { VirtualTime } from './snapshot-world.js';
 
 type Done = Parameters<LogOutput['write']>[1];

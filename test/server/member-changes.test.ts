@@ -4,9 +4,9 @@ import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { PeerProgress } from '../../src/raft/raft.js';
 import type { Configuration } from '../../src/raft/types.js';
-import type { AnswerFrame, Caller } from '../../src/server/front/caller.js';
+import type { ResponseFrame, Caller } from '../../src/server/api/caller.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
-import { Introduction } from '../../src/server/members/introduction.js';
+import { JoinHandshake } from '../../src/server/members/join-handshake.js';
 import type { MemberChangesContext } from '../../src/server/members/context.js';
 import { MemberChanges, type MemberRequest } from '../../src/server/members/member-changes.js';
 import { makeToken, readToken, tokenKey } from '../../src/server/members/token.js';
@@ -26,7 +26,7 @@ const formationOf = (ids: string) => ({
 
 /** Node `a` leads. Its proposals take effect immediately, and are applied by `apply`. */
 class World {
-  readonly answers: AnswerFrame[] = [];
+  readonly answers: ResponseFrame[] = [];
   readonly changes: MemberChanges;
   readonly view: ClusterView;
   nowMs = 1_000;
@@ -96,12 +96,12 @@ class World {
       replaces: undefined,
       formatLevelMax: 5,
     };
-    const { request } = new Introduction({ ...newcomer, ...more }, token, this.entropy);
+    const { request } = new JoinHandshake({ ...newcomer, ...more }, token, this.entropy);
     return { kind: 'join', requestId: 1, timeoutMs: 1_000, ...request };
   }
 
   request(frame: MemberRequest): void {
-    const caller = { answer: (answer: AnswerFrame) => this.answers.push(answer), isCancelled: () => false };
+    const caller = { answer: (answer: ResponseFrame) => this.answers.push(answer), isCancelled: () => false };
     this.changes.request(caller as unknown as Caller, frame);
   }
 

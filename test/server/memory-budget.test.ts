@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { gibibyte, mebibyte } from '../../src/base/settings.js';
-import { placeOf } from '../../src/cli/commands/start-place.js';
+import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
 import { parseSize } from '../../src/cli/terminal/options.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { partBytesMax } from '../../src/server/config/memory-budget.js';
@@ -90,13 +90,13 @@ describe('the memory budget', () => {
 
 describe('--memory-budget', () => {
   test('overrides the cluster file, and works without one', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'kvorum-budget-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const cluster = join(folder, 'cluster.json');
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-budget-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const cluster = join(directory, 'cluster.json');
     writeFileSync(cluster, JSON.stringify(fileOf({ budget: 100, entries: 64 })));
     const sizesWith = async (more: object): Promise<number[]> => {
-      const flags = { node: 'n1', dataDir: join(folder, 'n1'), memoryBudget: gibibyte, ...more };
-      return sizesOf((await placeOf(flags, new AbortController().signal)).readCluster().node);
+      const flags = { node: 'n1', dataDir: join(directory, 'n1'), memoryBudget: gibibyte, ...more };
+      return sizesOf((await resolveStartConfig(flags, new AbortController().signal)).readCluster().node);
     };
     const address = '127.0.0.1:7409';
     expect(await sizesWith({ cluster })).toEqual([1_024, 928, 8, 64]);

@@ -2,24 +2,24 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { complaintsAbout } from './metrics-lint.js';
+import { lintMetrics } from './metrics-lint.js';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { fingerprintOf } from '../../src/certificates/judge.js';
+import { fingerprintOf } from '../../src/certificates/verify.js';
 import { versionOf } from '../../src/server/config/tls.js';
-import { Entrance } from '../../src/server/entrance.js';
+import { Listeners } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { EventLog } from '../../src/server/operate/event-log.js';
-import { EventCounts } from '../../src/server/operate/event-counts.js';
-import { LogAges } from '../../src/server/operate/log-ages.js';
-import { metrics, Metrics } from '../../src/server/operate/metrics.js';
-import { Durations } from '../../src/base/durations.js';
+import { EventLog } from '../../src/server/observability/event-log.js';
+import { EventCounts } from '../../src/server/observability/event-counts.js';
+import { FollowerLag } from '../../src/server/observability/follower-lag.js';
+import { metrics, Metrics } from '../../src/server/observability/metrics.js';
+import { DurationHistogram } from '../../src/base/histogram.js';
 import type { ServerNode } from '../../src/server/node.js';
-import { reportCatchingUp } from '../../src/server/snapshots/figures.js';
-import { authorityOf, issued, validity } from '../certificates/helpers.js';
+import { reportCatchingUp } from '../../src/server/snapshots/stats.js';
+import { caOf, issued, validity } from '../certificates/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
 /** The metrics of a node built from the given parts. */
-function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?: Entrance): Metrics {
+function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?: Listeners): Metrics {
   const gauges = {
     connections: { client: 3, peerDialed: 2, peerAccepted: 1 },
     pendingWrites: 0,
@@ -165,7 +165,7 @@ describe('the metrics for alerts', () => {
     for (const leaderId of ['n1', undefined, 'n2']) {
       events.count({ kind: 'leaderChanged', leaderId, term: 2, isLeader: false });
     }
-    const syncTimes = new Durations();
+    const syncTimes = new DurationHistogram();
     for (const ms of [0.2, 1, 1.1, 99, 7_000]) syncTimes.add(ms);
     const text = await metricsOf({ events, syncTimes }, new VirtualTime(), 17).text();
     for (const line of [
@@ -208,12 +208,12 @@ describe('the metrics for alerts', () => {
   });
 
   it('keep a bounded history of log samples, without truncated entries', () => {
-    const ages = new LogAges();
-    for (let second = 1; second <= 2_000; second++) ages.note(second * 1_000, second);
+    const ages = new FollowerLag();
+    for (let second = 1; second <= 2_000; second++) ages.sample(second * 1_000, second);
     expect(ages.ageAbove(2_000, 2_000_000)).toBe(0);
     expect(ages.ageAbove(1_990, 2_000_000)).toBe(9_000);
     expect(ages.ageAbove(0, 2_000_000)).toBe(599_000);
-    ages.note(2_001_000, 1_995);
+    ages.sample(2_001_000, 1_995);
     expect(ages.ageAbove(1_995, 2_001_000)).toBe(0);
     expect(ages.ageAbove(1_994, 2_001_000)).toBe(6_000);
   });
@@ -225,11 +225,11 @@ describe('the Prometheus output', () => {
     const text = await metricsOf({
       raft,
       stateMachine: { sizeOf: () => 1 },
-      syncTimes: new Durations(),
+      syncTimes: new DurationHistogram(),
     }).text();
     // prom-client names these three, and dashboards for Node rely on the names.
     const misnamed = ['resources', 'handles', 'requests'];
-    expect(complaintsAbout(text)).toEqual(
+    expect(lintMetrics(text)).toEqual(
       misnamed.map((name) => `nodejs_active_${name}_total: _total of a gauge`),
     );
     for (const name of Object.keys(metrics)) expect(text).toContain(`# TYPE ${name} `);
@@ -247,7 +247,7 @@ describe('the Prometheus output', () => {
     ['# HELP aB Words.\n# TYPE aB gauge\naB 1', /characters/],
     ['# HELP a Words.\n# TYPE a gauge\na 1\n# HELP a Words.\n# TYPE a gauge', /declared twice/],
   ])('the linter rejects %j', (text, complaint) => {
-    expect(complaintsAbout(text).join()).toMatch(complaint);
+    expect(lintMetrics(text).join()).toMatch(complaint);
   });
 });
 
@@ -302,17 +302,17 @@ describe('a member that catches up', () => {
 
 describe('the authentication metrics', () => {
   const dayMs = 86_400_000;
-  const authority = authorityOf();
+  const authority = caOf();
   const own = issued(authority, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
 
   /** Never listens. `clients` is `undefined` without TLS. */
-  function entranceAt(listen: string, clients: 'required' | 'none' | undefined): Entrance {
+  function entranceAt(listen: string, clients: 'required' | 'none' | undefined): Listeners {
     const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
     const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
     const credentials = new Credentials(texts, Date.now());
     const rules = { cluster: 'shop', names: new Map<string, string>(), denied: new Set<string>() };
     const tls = clients && { ...rules, folder: '/nowhere', clients };
-    const entrance = new Entrance(
+    const entrance = new Listeners(
       { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
       tls && { policy: { credentials, rules, clients: tls.clients }, version: versionOf(tls, 'n1') },
       { limits: {}, report: () => undefined, routes: () => ({}) },
@@ -321,7 +321,7 @@ describe('the authentication metrics', () => {
     return entrance;
   }
 
-  const textOf = (entrance: Entrance): Promise<string> => metricsOf({}, undefined, 0, entrance).text();
+  const textOf = (entrance: Listeners): Promise<string> => metricsOf({}, undefined, 0, entrance).text();
 
   it.each([
     ['0.0.0.0:7401', undefined, 1],
@@ -338,7 +338,7 @@ describe('the authentication metrics', () => {
   );
 
   it('show when the node certificate and each CA expire', async () => {
-    const daysOf = async (entrance: Entrance): Promise<unknown[]> => {
+    const daysOf = async (entrance: Listeners): Promise<unknown[]> => {
       const found = (await textOf(entrance)).matchAll(/^kvorum_certificate_left_seconds.*"(\w+)"} (.*)$/gm);
       return [...found].map(([, label, seconds]) => [label, Math.round((Number(seconds) * 1_000) / dayMs)]);
     };

@@ -11,8 +11,8 @@ import { checkNoUnfinishedRestore } from '../../src/server/backup/restore-marker
 import { restoreNode } from '../../src/server/backup/restore-node.js';
 import { systemEntropy } from '../../src/server/platform.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
-import { lockDataFolder } from '../../src/storage/folder/folder-lock.js';
-import { LevelStores } from '../../src/storage/level/stores.js';
+import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
+import { LevelStores } from '../../src/storage/leveldb/stores.js';
 
 let directory: string;
 beforeEach(() => {
@@ -45,13 +45,13 @@ test('an interruption while the backup is verified counts as an unfinished resto
 });
 
 test('an offline backup and a node exclude each other', async () => {
-  const lock = await lockDataFolder(directory);
+  const lock = await lockDataDirectory(directory);
   await expect(guardForReading(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
   await lock.release();
   const guard = await guardForReading(directory);
-  await expect(lockDataFolder(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
+  await expect(lockDataDirectory(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
   await guard.release();
-  await (await lockDataFolder(directory)).release();
+  await (await lockDataDirectory(directory)).release();
 });
 
 test('a directory that cannot be locked must not change while it is read', async () => {

@@ -5,18 +5,18 @@ import type { LinkId, Network } from '../../src/base/env.js';
 import {
   checkFirstProof,
   firstProof,
-  greetingOf,
+  handshakeOf,
   helloOf,
   proofOf,
-  type MemberSide,
-  type OwnSide,
-} from '../../src/server/peers/own-side.js';
-import type { ProvedPeer } from '../../src/server/peers/own-side.js';
+  type MemberIdentity,
+  type LocalPeerIdentity,
+} from '../../src/server/peers/local-identity.js';
+import type { AuthenticatedPeer } from '../../src/server/peers/local-identity.js';
 import { Peers } from '../../src/server/peers/peers.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
-import { encodeFormation } from '../../src/wire/commands/entry-codec.js';
+import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
-import type { PeerFormation, PeerFrame, PeerHello, PeerRefusal } from '../../src/wire/peers/frames.js';
+import type { PeerBootstrap, PeerFrame, PeerHello, PeerRejection } from '../../src/wire/peers/frames.js';
 import type { SnapshotCursor, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { ownVersions } from '../../src/wire/versions.js';
 import { VirtualTime } from './snapshot-world.js';
@@ -32,13 +32,17 @@ export const formation = {
   formatLevel: 1,
 };
 
-export function memberSide(nodeId: string, change: Partial<ProvedPeer> = {}, known = secret): MemberSide {
+export function memberSide(
+  nodeId: string,
+  change: Partial<AuthenticatedPeer> = {},
+  known = secret,
+): MemberIdentity {
   const { formatLevelMax = ownVersions.formatLevelMax, ...others } = change;
   const claim = { incarnation: 'b'.repeat(32), formatLevel: 1, currentTerm: 5, catchingUp: false, ...others };
   return { kind: 'member', nodeId, formatLevelMax, formation, secret: known, claim };
 }
 
-export function emptySide(nodeId: string): OwnSide {
+export function emptySide(nodeId: string): LocalPeerIdentity {
   const instanceId = nodeId.slice(1).repeat(32);
   const { formatLevelMax } = ownVersions;
   return { kind: 'unformed', nodeId, formatLevelMax, instanceId, memberIds: ['n1', 'n2', 'n3'] };
@@ -50,15 +54,15 @@ export class Bench {
   readonly sent: { readonly link: LinkId; readonly frame: PeerFrame }[] = [];
   readonly closed: LinkId[] = [];
   readonly reasons: string[] = [];
-  side: OwnSide = memberSide('n1', { incarnation: 'a'.repeat(32) });
-  helloVerdict: PeerRefusal | undefined;
-  verdict: PeerRefusal | undefined;
+  side: LocalPeerIdentity = memberSide('n1', { incarnation: 'a'.repeat(32) });
+  helloVerdict: PeerRejection | undefined;
+  verdict: PeerRejection | undefined;
   readonly messages: string[] = [];
   readonly received: { readonly peer: string; readonly frame: SnapshotFrame }[] = [];
   readonly heard: { readonly peer: string; readonly hasLost: boolean }[] = [];
   readonly empties: string[] = [];
   readonly turnedAway: string[] = [];
-  readonly told: PeerFormation[] = [];
+  readonly told: PeerBootstrap[] = [];
   removals = 0;
   readonly events: string[] = [];
   readonly up: string[] = [];
@@ -99,24 +103,24 @@ export class Bench {
       certifiedCluster: undefined,
       entropy: { bytes: () => nonceOf(++this.drawn) },
       own: () => this.side,
-      judgeHello: () => this.helloVerdict,
-      judge: () => this.verdict,
-      heard: ({ nodeId }, hasLost) => void this.heard.push({ peer: nodeId, hasLost }),
+      checkHello: () => this.helloVerdict,
+      checkPeer: () => this.verdict,
+      authenticated: ({ nodeId }, hasLost) => void this.heard.push({ peer: nodeId, hasLost }),
       empty: ({ nodeId }) => void this.empties.push(nodeId),
       emptyGone: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
       removed: () => void this.removals++,
-      turnedAway: ({ code }) => void this.turnedAway.push(code),
+      rejected: ({ code }) => void this.turnedAway.push(code),
       formation: (_peer, frame) => void this.told.push(frame),
       formationFrame: (_peer, _instanceId, echoes) => ({
         kind: 'formation',
-        formation: encodeFormation(formation),
+        formation: encodeBootstrap(formation),
         secret: secret.forMember(),
         formatLevel: 1,
         echoes,
       }),
       up: (peer) => void this.up.push(peer),
       down: nothing,
-      unreached: (peer) => void this.unreached.push(peer),
+      unreachable: (peer) => void this.unreached.push(peer),
       currentTerm: () => this.currentTerm,
       message: (message) => void this.messages.push(message.kind),
       snapshot: (peer, frame) => {
@@ -148,7 +152,7 @@ export class Bench {
   proveOn(link: LinkId, side = memberSide('n2')): void {
     const hello = helloOf(side, 'n1', nonceOf(100 + link));
     this.receive(link, hello);
-    const greeting = greetingOf(side, hello, this.hello(link));
+    const greeting = handshakeOf(side, hello, this.hello(link));
     checkFirstProof(side, greeting);
     this.receive(link, proofOf(side, 'dialer', greeting));
   }
@@ -163,7 +167,7 @@ export class Bench {
     this.peers.dialed(link, side.nodeId);
     const dialer = this.hello(link);
     const acceptor = helloOf(side, 'n1', nonceOf(100 + link));
-    const greeting = greetingOf(side, dialer, acceptor);
+    const greeting = handshakeOf(side, dialer, acceptor);
     this.receive(link, { ...acceptor, proof: firstProof(side, greeting) });
     const proof = this.take(link).at(-1);
     expect(proof?.kind).toBe('proof');

@@ -7,26 +7,26 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import {
   firstProof,
-  greetingOf,
+  handshakeOf,
   helloOf,
   proofOf,
-  type MemberSide,
-} from '../../src/server/peers/own-side.js';
+  type MemberIdentity,
+} from '../../src/server/peers/local-identity.js';
 import { termJumpMax } from '../../src/server/peers/peers.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
-import { encodeFormation } from '../../src/wire/commands/entry-codec.js';
-import type { PeerFormation, PeerFrame } from '../../src/wire/peers/frames.js';
-import { proofInput } from '../../src/wire/peers/proof-input.js';
+import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
+import type { PeerBootstrap, PeerFrame } from '../../src/wire/peers/frames.js';
+import { authTranscript } from '../../src/wire/peers/auth-transcript.js';
 import { Bench, cursor, emptySide, formation, memberSide, nonceOf, secret } from './peers-world.js';
 
-const claims = (letter: string, catchingUp = false): MemberSide => {
+const claims = (letter: string, catchingUp = false): MemberIdentity => {
   return memberSide('n2', { incarnation: letter.repeat(32), catchingUp });
 };
 const isTold = (value: unknown): string[] => {
   const text = JSON.stringify(value, (_key, item: unknown) =>
     item instanceof Uint8Array ? Buffer.from(item).toString('hex') : item,
   );
-  const words = [
+  const message = [
     formation.clusterId,
     secret.forRecord(),
     'a'.repeat(32),
@@ -34,7 +34,7 @@ const isTold = (value: unknown): string[] => {
     'currentTerm',
     ...formation.members.map(({ instanceId }) => instanceId),
   ];
-  return words.filter((word) => text.includes(word));
+  return message.filter((word) => text.includes(word));
 };
 
 describe('two members authenticate', () => {
@@ -52,8 +52,8 @@ describe('two members authenticate', () => {
 
   test('by HMAC-SHA256, keyed with the secret', () => {
     const side = memberSide('n2');
-    const greeting = greetingOf(side, helloOf(side, 'n1', nonceOf(1)), helloOf(side, 'n2', nonceOf(2)));
-    const input = proofInput('acceptor', greeting, undefined);
+    const greeting = handshakeOf(side, helloOf(side, 'n1', nonceOf(1)), helloOf(side, 'n2', nonceOf(2)));
+    const input = authTranscript('acceptor', greeting, undefined);
     const expected = createHmac('sha256', secret.forMember()).update(input).digest();
     expect(Buffer.from(firstProof(side, greeting))).toEqual(expected);
   });
@@ -62,24 +62,24 @@ describe('two members authenticate', () => {
     const side = memberSide('n2');
     const dialer = helloOf(side, 'n1', nonceOf(1));
     const acceptor = helloOf(memberSide('n1'), 'n2', nonceOf(2));
-    const greeting = greetingOf(side, dialer, acceptor);
+    const greeting = handshakeOf(side, dialer, acceptor);
     const { claim } = side;
     const all = [
-      proofInput('dialer', greeting, claim),
-      proofInput('acceptor', greeting, claim),
-      proofInput('acceptor', greeting, undefined),
-      proofInput('dialer', { ...greeting, clusterId: 'd' }, claim),
-      proofInput('dialer', { ...greeting, dialerInstanceId: 'd' }, claim),
-      proofInput('dialer', { ...greeting, acceptorInstanceId: 'd' }, claim),
-      proofInput('dialer', { ...greeting, dialer: { ...dialer, nonce: nonceOf(3) } }, claim),
-      proofInput('dialer', { ...greeting, acceptor: { ...acceptor, nonce: nonceOf(3) } }, claim),
-      proofInput('dialer', { ...greeting, dialer: { ...dialer, nodeId: 'n3' } }, claim),
-      proofInput('dialer', { ...greeting, acceptor: { ...acceptor, nodeId: 'n3' } }, claim),
-      proofInput('dialer', { ...greeting, dialer: { ...dialer, protocolMax: 99 } }, claim),
-      proofInput('dialer', greeting, { ...claim, incarnation: 'f'.repeat(32) }),
-      proofInput('dialer', greeting, { ...claim, currentTerm: 6 }),
-      proofInput('dialer', greeting, { ...claim, formatLevel: 2 }),
-      proofInput('dialer', greeting, { ...claim, catchingUp: true }),
+      authTranscript('dialer', greeting, claim),
+      authTranscript('acceptor', greeting, claim),
+      authTranscript('acceptor', greeting, undefined),
+      authTranscript('dialer', { ...greeting, clusterId: 'd' }, claim),
+      authTranscript('dialer', { ...greeting, dialerInstanceId: 'd' }, claim),
+      authTranscript('dialer', { ...greeting, acceptorInstanceId: 'd' }, claim),
+      authTranscript('dialer', { ...greeting, dialer: { ...dialer, nonce: nonceOf(3) } }, claim),
+      authTranscript('dialer', { ...greeting, acceptor: { ...acceptor, nonce: nonceOf(3) } }, claim),
+      authTranscript('dialer', { ...greeting, dialer: { ...dialer, nodeId: 'n3' } }, claim),
+      authTranscript('dialer', { ...greeting, acceptor: { ...acceptor, nodeId: 'n3' } }, claim),
+      authTranscript('dialer', { ...greeting, dialer: { ...dialer, protocolMax: 99 } }, claim),
+      authTranscript('dialer', greeting, { ...claim, incarnation: 'f'.repeat(32) }),
+      authTranscript('dialer', greeting, { ...claim, currentTerm: 6 }),
+      authTranscript('dialer', greeting, { ...claim, formatLevel: 2 }),
+      authTranscript('dialer', greeting, { ...claim, catchingUp: true }),
     ].map((bytes) => Buffer.from(bytes).toString('hex'));
     expect(new Set(all).size).toBe(all.length);
   });
@@ -109,7 +109,7 @@ describe('an unauthenticated peer', () => {
     const frames = bench.take(1);
     expect(isTold(frames)).toEqual([]);
     const answer = frames[0]?.kind === 'hello' ? frames[0] : expect.unreachable();
-    bench.receive(1, proofOf(stranger, 'dialer', greetingOf(stranger, hello, answer)));
+    bench.receive(1, proofOf(stranger, 'dialer', handshakeOf(stranger, hello, answer)));
     expect(bench.closed).toEqual([1]);
     expect(isTold([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.heard).toEqual([]);
@@ -120,7 +120,7 @@ describe('an unauthenticated peer', () => {
     bench.peers.dialed(1, 'n2');
     const dialer = bench.hello(1);
     const acceptor = helloOf(stranger, 'n1', nonceOf(100));
-    const greeting = greetingOf(stranger, dialer, acceptor);
+    const greeting = handshakeOf(stranger, dialer, acceptor);
     bench.receive(1, { ...acceptor, proof: firstProof(stranger, greeting) });
     expect(bench.sent).toEqual([]);
     expect(bench.closed).toEqual([1]);
@@ -161,7 +161,7 @@ describe('an unauthenticated peer', () => {
     bench.peers.accepted(1);
     const hello = helloOf(side, 'n1', nonceOf(100));
     bench.receive(1, hello);
-    const recorded = proofOf(side, 'dialer', greetingOf(side, hello, bench.hello(1)));
+    const recorded = proofOf(side, 'dialer', handshakeOf(side, hello, bench.hello(1)));
     bench.receive(1, recorded);
     expect(bench.heard).toHaveLength(1);
     bench.peers.accepted(2);
@@ -283,9 +283,9 @@ describe('a member', () => {
     const bench = new Bench();
     expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
     bench.dial(1, memberSide('n2', { formatLevelMax: 2 }));
-    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.cameFrom('n2')]).toEqual([2, undefined]);
+    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.remoteHostOf('n2')]).toEqual([2, undefined]);
     bench.accept(2, memberSide('n2', { formatLevelMax: 2 }));
-    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.cameFrom('n2')]).toEqual([2, '10.0.0.2']);
+    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.remoteHostOf('n2')]).toEqual([2, '10.0.0.2']);
     bench.accept(3, claims('d'));
     expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
   });
@@ -408,8 +408,8 @@ describe('a node without a cluster', () => {
   test('accepts a bootstrap record only if it echoes its nonce', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
-    const frame = (echoes: Uint8Array[]): PeerFormation => {
-      const bytes = encodeFormation(formation);
+    const frame = (echoes: Uint8Array[]): PeerBootstrap => {
+      const bytes = encodeBootstrap(formation);
       return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel: 1, echoes };
     };
     bench.peers.dialed(1, 'n2');

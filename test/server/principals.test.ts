@@ -6,17 +6,17 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
 import { commandLevels, thisSoftware } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
-import { anonymous, principalOf, type Principal } from '../../src/server/front/caller.js';
-import { leaseKeysAnswer, leasesAnswer } from '../../src/server/front/lease-answers.js';
-import { refuseUnnamed } from '../../src/server/front/level-check.js';
-import { Proposals, type Batch, type PendingWrite } from '../../src/server/front/proposals.js';
-import { Requests, type RequestsOptions } from '../../src/server/front/requests.js';
+import { anonymous, principalOf, type Principal } from '../../src/server/api/caller.js';
+import { leaseKeysResponse, leasesResponse } from '../../src/server/api/lease-responses.js';
+import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
+import { Proposals, type Batch, type PendingWrite } from '../../src/server/api/proposals.js';
+import { Requests, type RequestsOptions } from '../../src/server/api/requests.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../src/wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { bytes, command, put } from '../kv/helpers.js';
-import { FakeCaller } from './clients-world.js';
+import { FakeCaller } from './websocket-world.js';
 
 const ada = principalOf({ cluster: 'shop', kind: 'user', name: 'ada' });
 const times = { clusterTimeMs: 1, wallTimeMs: 1 };
@@ -33,7 +33,7 @@ function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): Batch[
   const proposals = new Proposals({ pendingCommandsMax: 10_000, pendingCommandBytesMax: 1e9 }, level);
   for (const write of writes) expect(proposals.add(write)).toBe(true);
   const batches: Batch[] = [];
-  while (proposals.hasGathered) batches.push(...proposals.takeBatches(formatLevel, () => times));
+  while (proposals.hasQueued) batches.push(...proposals.takeBatches(formatLevel, () => times));
   proposals.drop(batches, () => undefined);
   expect([proposals.pendingCommands, proposals.pendingBytes]).toEqual([0, 0]);
   return batches;
@@ -76,14 +76,14 @@ describe('proposed writes', () => {
 });
 
 describe('a new leader that has not applied all that was committed', () => {
-  const refusal = (principal: Principal, formatLevel: number, isNewest: boolean): string | undefined =>
-    refuseUnnamed({ principal }, formatLevel, isNewest, thisSoftware)?.code;
+  const rejection = (principal: Principal, formatLevel: number, isNewest: boolean): string | undefined =>
+    checkPrincipalLevel({ principal }, formatLevel, isNewest, thisSoftware)?.code;
 
   test('rejects authenticated writes while its own level has no principals', () => {
-    expect(refusal(ada, level - 1, false)).toBe('UNAVAILABLE');
-    expect(refusal(ada, level - 1, true)).toBeUndefined();
-    expect(refusal(ada, level, false)).toBeUndefined();
-    expect(refusal(anonymous, level - 1, false)).toBeUndefined();
+    expect(rejection(ada, level - 1, false)).toBe('UNAVAILABLE');
+    expect(rejection(ada, level - 1, true)).toBeUndefined();
+    expect(rejection(ada, level, false)).toBeUndefined();
+    expect(rejection(anonymous, level - 1, false)).toBeUndefined();
   });
 });
 
@@ -91,7 +91,7 @@ describe('a write that is denied', () => {
   const answerTo = (operation: ClientOperation, result: Partial<CommandResult> = {}): unknown => {
     const requests = new Requests({} as RequestsOptions);
     const write = writeOf(ada, operation);
-    requests.answerWrite(write, { code: 'DENIED', revision: 7, count: 0, ...result } as CommandResult);
+    requests.respondToWrite(write, { code: 'DENIED', revision: 7, count: 0, ...result } as CommandResult);
     return (write.caller as FakeCaller).answers[0];
   };
   const underLease = { kind: 'put', key: 'a', value: bytes('1'), leaseId: 5 } as const;
@@ -140,7 +140,7 @@ describe('leases', () => {
     const ids: number[] = [];
     for (;;) {
       const frame = { kind: 'leases', after: ids.at(-1) ?? 0, limit } as LeasesRequest;
-      const answer = leasesAnswer(state, frame, principal);
+      const answer = leasesResponse(state, frame, principal);
       ids.push(...(answer?.leases ?? []).map(({ leaseId }) => leaseId));
       if (answer?.more !== true) return ids;
     }
@@ -156,7 +156,7 @@ describe('leases', () => {
 
   test('of other principals do not reveal their keys', () => {
     const keysOf = (leaseId: number, principal: Principal): unknown =>
-      leaseKeysAnswer(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
+      leaseKeysResponse(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
     expect(keysOf(1_500, ada)).toEqual([{ key: 'k' }]);
     expect(keysOf(1_000, bob)).toEqual([{ key: 'k' }]);
     for (const principal of [bob, anonymous]) {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ReadPoints, type ReadPointsContext } from '../../src/server/replica/read-points.js';
+import { ReadBarrier, type ReadBarrierContext } from '../../src/server/replica/read-barrier.js';
 import { Readiness, type ReadinessContext } from '../../src/server/replica/readiness.js';
 
 const windowMs = 2_000;
@@ -20,26 +20,26 @@ function world() {
         },
         clear: (timer: unknown) => timers.delete(timer as never),
         defer: () => undefined,
-        atTurnEnd: () => undefined,
+        atTickEnd: () => undefined,
       },
     },
     config: { raft: { electionTimeoutMsMax: windowMs } },
     raft: state,
     stateMachine: state,
     loop: { step: (input: { requestId?: number }) => void asked.push(input.requestId ?? 0) },
-  } as unknown as ReadinessContext & ReadPointsContext;
-  const readPoints = new ReadPoints(context, 0);
-  const readiness = new Readiness(context, readPoints);
+  } as unknown as ReadinessContext & ReadBarrierContext;
+  const readBarrier = new ReadBarrier(context, 0);
+  const readiness = new Readiness(context, readBarrier);
   const told: (string | undefined)[] = [];
   return {
     state,
     asked,
     timers,
     readiness,
-    readPoints,
+    readBarrier,
     told,
-    ask: () => readiness.ask((reason) => told.push(reason)),
-    confirm: (readIndex: number) => readPoints.confirm([{ requestId: asked.at(-1) ?? 0, readIndex }]),
+    ask: () => readiness.check((reason) => told.push(reason)),
+    confirm: (readIndex: number) => readBarrier.confirm([{ requestId: asked.at(-1) ?? 0, readIndex }]),
     pass: (ms: number) => {
       state.now += ms;
       for (const timer of [...timers]) if (timer.dueMs <= state.now && timers.delete(timer)) timer.run();
@@ -71,15 +71,15 @@ describe('a node is ready', () => {
   });
 
   test('only when the confirmed index is applied locally', () => {
-    const { ask, confirm, told, state, readPoints } = world();
+    const { ask, confirm, told, state, readBarrier } = world();
     ask();
     confirm(9);
     expect(told).toEqual([]);
     state.appliedIndex = 8;
-    readPoints.reached(8);
+    readBarrier.reached(8);
     expect(told).toEqual([]);
     state.appliedIndex = 9;
-    readPoints.reached(9);
+    readBarrier.reached(9);
     expect(told).toEqual([undefined]);
   });
 });
@@ -130,11 +130,11 @@ describe('a node is not ready', () => {
   });
 
   test('while leadership changes during its rounds, or when it stops', () => {
-    const { ask, asked, told, confirm, readiness, readPoints } = world();
+    const { ask, asked, told, confirm, readiness, readBarrier } = world();
     ask();
-    readPoints.fail(asked);
+    readBarrier.fail(asked);
     expect(told).toEqual([]);
-    readPoints.check();
+    readBarrier.check();
     expect(asked.length).toBe(2);
     confirm(5);
     expect(told).toEqual([undefined]);

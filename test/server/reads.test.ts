@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { Reads } from '../../src/server/front/reads.js';
+import { Reads } from '../../src/server/api/reads.js';
 import type { CountRequest } from '../../src/wire/clients/requests.js';
-import { FakeCaller } from './clients-world.js';
+import { FakeCaller } from './websocket-world.js';
 
 type Counted = (error: undefined, counted: { revision: number; count: number }) => void;
 
@@ -14,7 +14,7 @@ function world() {
   /** The responses to all callers go into one list. */
   const newCaller = (): FakeCaller => {
     const caller = new FakeCaller();
-    caller.answer = ({ requestId, kind }) => void answered.push({ requestId, kind });
+    caller.respond = ({ requestId, kind }) => void answered.push({ requestId, kind });
     return caller;
   };
   const timers: { dueMs: number; run: () => void }[] = [];
@@ -34,7 +34,7 @@ function world() {
       set: (delayMs, run) => timers.push({ dueMs: now + delayMs, run }),
       clear: () => undefined,
       defer: (run) => deferred.push(run),
-      atTurnEnd: (run) => deferred.push(run),
+      atTickEnd: (run) => deferred.push(run),
     },
     pendingReadsMax: 5_000,
     sliceMs: 2,

@@ -2,19 +2,19 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import type { CommandResult, SessionStamp } from '../../src/kv/commands.js';
+import type { CommandResult, SessionHeader } from '../../src/kv/commands.js';
 import { commandLevels, thisSoftware } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
-import { Proposals, type PendingWrite } from '../../src/server/front/proposals.js';
-import type { Reads } from '../../src/server/front/reads.js';
-import { Requests } from '../../src/server/front/requests.js';
-import type { Statuses } from '../../src/server/front/statuses.js';
-import { SessionOpenings } from '../../src/server/front/session-openings.js';
+import { Proposals, type PendingWrite } from '../../src/server/api/proposals.js';
+import type { Reads } from '../../src/server/api/reads.js';
+import { Requests } from '../../src/server/api/requests.js';
+import type { StatusRequests } from '../../src/server/api/status-requests.js';
+import { SessionLimiter } from '../../src/server/api/session-limiter.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { ownVersions } from '../../src/wire/versions.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
-import { ClientsWorld, FakeCaller } from './clients-world.js';
+import { ClientsWorld, FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
 
 const conflict: CommandResult = { code: 'CONFLICT', revision: 3, count: 0 };
@@ -28,13 +28,13 @@ function world(getAt: (key: string) => undefined) {
     proposals,
     reads: { readNow: getAt } as unknown as Reads,
     clock: new VirtualTime().clock,
-    openings: new SessionOpenings({ clock: new VirtualTime().clock, addressPercent: 25 }),
-    refuseWrite: () => undefined,
+    sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, addressPercent: 25 }),
+    checkWrite: () => undefined,
     slotOf: () => sessionSlot,
-    statuses: {} as Statuses,
+    statuses: {} as StatusRequests,
     raiseFormat: () => undefined,
     members: () => undefined,
-    damaged: (error) => damaged.push(error),
+    corrupted: (error) => damaged.push(error),
     wake: () => undefined,
   });
   return { requests, proposals, damaged };
@@ -52,17 +52,17 @@ test('a conflict at revision 0 returns no entry, whatever was written since', ()
     throw new Error(`${key} is read as it is now`);
   });
   const caller = new FakeCaller();
-  requests.answerWrite(writeOf(caller, 1, 'key'), { ...conflict, revision: 0 });
+  requests.respondToWrite(writeOf(caller, 1, 'key'), { ...conflict, revision: 0 });
   expect(caller.answers).toMatchObject([{ code: 'CONFLICT', revision: 0, current: undefined }]);
 });
 
 test('the session slot is returned with an applied write, to clients that support it and lack it', () => {
   const { requests } = world(() => undefined);
-  const told = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionStamp): unknown => {
+  const told = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionHeader): unknown => {
     const caller = Object.assign(new FakeCaller(), { knowsSlots });
     const write = writeOf(caller, 2, 'key');
     const command = { ...write.command, session: session ?? write.command.session };
-    requests.answerWrite({ ...write, command }, { ...conflict, code });
+    requests.respondToWrite({ ...write, command }, { ...conflict, code });
     const answer = caller.answers[0] ?? expect.unreachable('no answer');
     return 'sessionSlot' in answer ? answer.sessionSlot : 'nothing';
   };
@@ -92,16 +92,16 @@ test('a write whose entry another leader overwrote fails, whatever the result of
     7,
   );
   expect(proposals.batchOf(7, 4)).toBeUndefined();
-  const answers: unknown[] = [];
-  proposals.applied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...answer) => answers.push(answer));
-  expect(answers).toEqual([[write, undefined]]);
+  const responses: unknown[] = [];
+  proposals.applied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...answer) => responses.push(answer));
+  expect(responses).toEqual([[write, undefined]]);
 });
 
 test('when leadership ends, only writes already in the log have an unknown outcome', () => {
   const { requests } = world(() => undefined);
   const caller = new FakeCaller();
-  requests.answerLostLeadership(writeOf(caller, 1, 'a'), true);
-  requests.answerLostLeadership(writeOf(caller, 2, 'b'), false);
+  requests.failLostLeadership(writeOf(caller, 1, 'a'), true);
+  requests.failLostLeadership(writeOf(caller, 2, 'b'), false);
   expect(caller.answers).toMatchObject([
     { requestId: 1, code: 'NOT_LEADER', outcome: 'unknown' },
     { requestId: 2, code: 'NOT_LEADER', outcome: 'none' },
@@ -116,8 +116,8 @@ describe('a response that cannot be built', () => {
   test('becomes an error for its caller, and other callers get their responses', () => {
     const { requests, damaged } = world(broken);
     const [a, b] = [new FakeCaller(), new FakeCaller()];
-    requests.answerWrite(writeOf(a, 1, 'broken'), conflict);
-    requests.answerWrite(writeOf(b, 1, 'whole'), conflict);
+    requests.respondToWrite(writeOf(a, 1, 'broken'), conflict);
+    requests.respondToWrite(writeOf(b, 1, 'whole'), conflict);
     expect(a.answers).toMatchObject([{ kind: 'error', requestId: 1, code: 'INTERNAL', outcome: 'unknown' }]);
     const [answer] = a.answers;
     expect(answer?.kind === 'error' && answer.message).toMatch(/cannot be built: no such thing/);
@@ -131,7 +131,7 @@ describe('a response that cannot be built', () => {
       throw error;
     });
     const caller = new FakeCaller();
-    requests.answerWrite(writeOf(caller, 1, 'k'), conflict);
+    requests.respondToWrite(writeOf(caller, 1, 'k'), conflict);
     expect(damaged).toEqual([error]);
     expect(caller.answers).toMatchObject([{ code: 'CORRUPT', outcome: 'unknown' }]);
   });
@@ -152,7 +152,7 @@ describe('a response that cannot be built', () => {
       // Pretend that there was an earlier write, since nothing is read for a response at revision 0.
       applied: (index, term, results) =>
         proposals.applied(index, term, results, (write, result) =>
-          requests.answerWrite(write, result && { ...result, revision: 1 }),
+          requests.respondToWrite(write, result && { ...result, revision: 1 }),
         ),
       reached: () => undefined,
     });

@@ -4,11 +4,11 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
-import type { SavedPart } from '../../src/kv/saved/types.js';
+import type { SavedPart } from '../../src/kv/backup/types.js';
 import { restoreStore, type RestoredStore } from '../../src/server/backup/restore.js';
 import { backupOf, header } from '../backup/samples.js';
 import { machineOf } from '../kv/helpers.js';
-import { leasedBench, save } from '../kv/saved-source.js';
+import { leasedBench, save } from '../kv/backup-source.js';
 import { MemoryStores, VirtualTime } from './snapshot-world.js';
 
 const { state, parts: saved } = save(leasedBench().store);

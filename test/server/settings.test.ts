@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type { Setting } from '../../src/base/settings.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
-import { metrics } from '../../src/server/operate/metrics.js';
+import { metrics } from '../../src/server/observability/metrics.js';
 
 const page = readFileSync(new URL('../../docs/settings.md', import.meta.url), 'utf8');
 
@@ -19,12 +19,12 @@ function formatNumber(value: number, unit: Setting['unit']): string {
 }
 
 function rowOf(name: string, setting: Setting): string {
-  const { min, max, unit, words } = setting;
+  const { min, max, unit, words: message } = setting;
   const bounds =
     max === Number.MAX_SAFE_INTEGER
       ? `at least ${formatNumber(min, unit)}`
       : `${formatNumber(min, unit)} to ${formatNumber(max, unit)}`;
-  return `| \`${name}\` | ${formatNumber(setting.default, unit)} | ${bounds} | ${words} |`;
+  return `| \`${name}\` | ${formatNumber(setting.default, unit)} | ${bounds} | ${message} |`;
 }
 
 const all: [name: string, setting: Setting][] = Object.entries(nodeSettings).flatMap(([group, settings]) =>

@@ -5,12 +5,12 @@ import { formatLevels } from '../../src/kv/format-level.js';
 import { describe, expect, test } from 'vitest';
 import type { Disk } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
-import { appliedKey, placeOf } from '../../src/kv/records/schema.js';
+import { appliedKey, positionOf } from '../../src/kv/records/schema.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import type { SnapshotPart, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
-import { EventLog } from '../../src/server/operate/event-log.js';
-import { StagingRoom } from '../../src/server/snapshots/staging-room.js';
+import { EventLog } from '../../src/server/observability/event-log.js';
+import { StagingSpace } from '../../src/server/snapshots/staging-space.js';
 import { dump, VirtualTime, World, type Machine } from './snapshot-world.js';
 
 const minuteMs = 60_000;
@@ -39,7 +39,7 @@ class Stage {
   }
 
   history(): StoreRecord[] {
-    return this.records.filter(({ key }) => placeOf(key) !== undefined);
+    return this.records.filter(({ key }) => positionOf(key) !== undefined);
   }
 
   sessions(): StoreRecord[] {
@@ -146,8 +146,8 @@ describe('an offer', () => {
     const { max } = formatLevels;
     stage.offer('n1', 5, max + 1);
     stage.run(50);
-    const words = `the snapshot has format level ${max + 1}, but this node supports levels up to ${max}: upgrade this node`;
-    expect(stage.take()).toEqual([`refused 0 ${words}`]);
+    const message = `the snapshot has format level ${max + 1}, but this node supports levels up to ${max}: upgrade this node`;
+    expect(stage.take()).toEqual([`refused 0 ${message}`]);
     expect([...stage.target.stores.stores.keys()]).not.toContain('db-2');
     stage.offer('n1', 6, 1);
     stage.run(50);
@@ -235,7 +235,7 @@ describe('a disk that is nearly full', () => {
     stage.target.hasRoom = true;
     stage.begin();
     const last = history[9]?.key ?? '';
-    expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...placeOf(last) });
+    expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...positionOf(last) });
   });
 
   test('is detected by the threshold of the log, and logged once in ten seconds', () => {
@@ -246,7 +246,7 @@ describe('a disk that is nearly full', () => {
     const time = { ...clock, ms: 0, nowMs: () => time.ms };
     const logger = { debug: write, info: write, warn: write, error: write };
     const log = new EventLog({ logger, clock: time, timers: new VirtualTime().timers });
-    const room = new StagingRoom(
+    const room = new StagingSpace(
       {
         clock: time,
         report: (event) => log.write(event),
@@ -257,8 +257,8 @@ describe('a disk that is nearly full', () => {
     const after = (ms: number, freeBytes: number): boolean => {
       time.ms += ms;
       disk.freeBytes = freeBytes;
-      room.hasRoom();
-      return room.hasRoom();
+      room.hasSpace();
+      return room.hasSpace();
     };
     expect(after(100, 400)).toBe(true);
     expect(after(100, 399)).toBe(false);
@@ -318,7 +318,7 @@ describe('a sender that violates the protocol', () => {
     ['no end', (stage) => stage.chunk('end', stage.sessions()), /expected exactly one applied record/],
     ['sessions as history', (stage) => stage.chunk('history', stage.sessions()), /is not a history record/],
     ['nothing as the end', (stage) => stage.chunk('end', []), /expected exactly one applied record/],
-  ])('%s is rejected, and the valid data is kept', (_name, act, words) => {
+  ])('%s is rejected, and the valid data is kept', (_name, act, message) => {
     const stage = new Stage();
     stage.begin();
     stage.take();
@@ -327,7 +327,7 @@ describe('a sender that violates the protocol', () => {
     // It may have been acknowledged on arrival.
     const [answer, ...more] = stage.take().filter((given) => given !== 'written 1');
     expect(answer).toMatch(/^refused/);
-    expect(answer).toMatch(words);
+    expect(answer).toMatch(message);
     expect(more).toEqual([]);
     expect(stage.target.stores.removed).toEqual([]);
     stage.begin();
@@ -419,7 +419,7 @@ describe('store failures', () => {
     stage.run(20);
     stage.target.restart();
     const store = stage.target.stores.stores.get('db-2');
-    store?.restore(store.snapshot().filter(({ key }) => placeOf(key)?.revision !== 5));
+    store?.restore(store.snapshot().filter(({ key }) => positionOf(key)?.revision !== 5));
     stage.take();
     stage.begin();
     expect(stage.take()).toEqual([

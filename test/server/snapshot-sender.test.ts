@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { encodeRemoval, removalKey } from '../../src/kv/records/schema.js';
+import { encodeGcProgress, gcProgressKey } from '../../src/kv/records/schema.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { World, type Machine } from './snapshot-world.js';
 
@@ -122,8 +122,8 @@ test('a newer view with more history removed is skipped, and the transfer finish
   stage.run(10);
   const { views } = source;
   for (let i = 0; i < 20; i++) source.write(1);
-  const removal = encodeRemoval({ begun: 5, done: 5 });
-  source.store.writeBatch([{ type: 'put', key: removalKey, value: removal }], () => undefined);
+  const removal = encodeGcProgress({ begun: 5, done: 5 });
+  source.store.writeBatch([{ type: 'put', key: gcProgressKey, value: removal }], () => undefined);
   stage.finish('n2');
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
   expect(source.views).toBe(views + 1);

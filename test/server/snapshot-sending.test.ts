@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { defined } from '../../src/base/assert.js';
-import { appliedKey, decodeApplied, encodeApplied, placeOf } from '../../src/kv/records/schema.js';
+import { appliedKey, decodeApplied, encodeApplied, positionOf } from '../../src/kv/records/schema.js';
 import { hashRecord } from '../../src/kv/state-hash.js';
 import { decodeVersion, encodeVersion } from '../../src/kv/records/version-record.js';
 import type { SnapshotChunk, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -373,7 +373,7 @@ describe('a corrupt chunk', () => {
 /** Changes the values while keeping each record well formed. */
 function flippedValues(records: SnapshotChunk['records']): SnapshotChunk['records'] {
   return records.map(({ key, value }) => {
-    const { revision, sub } = placeOf(key) ?? { revision: 0, sub: 0 };
+    const { revision, sub } = positionOf(key) ?? { revision: 0, sub: 0 };
     const version = decodeVersion(value, undefined, revision, sub);
     if (version.deleted) return { key, value };
     const changed = Uint8Array.from(version.value);

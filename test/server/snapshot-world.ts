@@ -9,10 +9,10 @@ import { thisSoftware } from '../../src/kv/format-level.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { EventLog } from '../../src/server/operate/event-log.js';
+import { EventLog } from '../../src/server/observability/event-log.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../../src/server/snapshots/receiver.js';
 import { SnapshotSender } from '../../src/server/snapshots/sender.js';
-import { keptRecords } from '../../src/sim/checkers/raft/kept-records.js';
+import { retainedRecords } from '../../src/sim/checkers/raft/retained-records.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -32,7 +32,7 @@ export class VirtualTime {
       if (at >= 0) this.tasks.splice(at, 1);
     },
     defer: (callback) => void this.after(0, callback),
-    atTurnEnd: (callback) => void this.after(0, callback),
+    atTickEnd: (callback) => void this.after(0, callback),
   };
 
   after(delayMs: number, run: () => void): unknown {
@@ -156,7 +156,7 @@ export class MemoryStores implements Stores {
 
 /** Everything that a snapshot must transfer, as text. Node-local records are left out. */
 export function dump(snapshot: StoreSnapshot): string[] {
-  return keptRecords(snapshot).map(
+  return retainedRecords(snapshot).map(
     ({ key, value }) => `${JSON.stringify(key)} ${Buffer.from(value).toString('hex')}`,
   );
 }
@@ -277,7 +277,7 @@ export class Machine {
   private makeDurable(): void {
     const operations = this.stateMachine.freeze();
     if (operations === undefined) return;
-    this.store.writeBatch(operations, () => this.stateMachine.writeResolved());
+    this.store.writeBatch(operations, () => this.stateMachine.flushCompleted());
   }
 
   private loaded(): StateMachine {
@@ -323,7 +323,7 @@ export class Machine {
       appliedIndex: () => this.stateMachine.appliedIndex,
       matchIndexOf: () => this.matchIndex,
       send,
-      damaged: (error) => this.damage.push(error),
+      corrupted: (error) => this.damage.push(error),
       ended: (peer, installed) => this.ended.push({ peer, installed }),
     });
   }
@@ -337,7 +337,7 @@ export class Machine {
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
-      hasRoom: () => this.hasRoom,
+      hasSpace: () => this.hasRoom,
       stagingName: () => this.stagingName,
       isNeeded: () => this.isNeeded,
       send,

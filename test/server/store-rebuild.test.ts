@@ -4,12 +4,12 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { versionKey } from '../../src/kv/records/schema.js';
-import { openFolder } from '../../src/server/life/boot.js';
-import { openPair } from '../../src/server/life/pair.js';
-import { readCurrent } from '../../src/storage/folder/current.js';
+import { openDataDir } from '../../src/server/lifecycle/data-dir.js';
+import { openStorage } from '../../src/server/lifecycle/storage.js';
+import { readCurrent } from '../../src/storage/data-dir/current.js';
 import { Bench, del, put } from '../kv/helpers.js';
 import type { MemoryStore, StoreSnapshot } from '../storage/memory-store.js';
-import { PairBench } from './pair-world.js';
+import { StorageBench } from './storage-world.js';
 
 type Records = Map<string, Uint8Array>;
 
@@ -46,7 +46,7 @@ const dump = (records: StoreSnapshot = []): string[] =>
     .map(({ key, value }) => `${JSON.stringify(key)} ${Buffer.from(value).toString('hex')}`);
 
 /** Marks `db` as opened by an older release. `beforeBatch` may return an error for the batch. */
-function upgraded(bench: PairBench, beforeBatch: () => Error | undefined = () => undefined): PairBench {
+function upgraded(bench: StorageBench, beforeBatch: () => Error | undefined = () => undefined): StorageBench {
   const { stores } = bench;
   const open = stores.open.bind(stores);
   stores.open = (name, done) =>
@@ -64,20 +64,20 @@ function upgraded(bench: PairBench, beforeBatch: () => Error | undefined = () =>
   return bench;
 }
 
-function benchWith(records: Records): PairBench {
-  const bench = PairBench.fresh(1);
+function benchWith(records: Records): StorageBench {
+  const bench = StorageBench.fresh(1);
   bench.stores.contents.set('db', sorted(records));
   return bench;
 }
 
-function expectRebuilt(bench: PairBench, expected: Records): void {
+function expectRebuilt(bench: StorageBench, expected: Records): void {
   expect(bench.restart().found.kind).toBe('open');
   expect(readCurrent(bench.world.disk)?.store).toBe('db-2');
   expect([...bench.stores.contents.keys()]).toEqual(['db-2']);
   expect(dump(bench.stores.contents.get('db-2'))).toEqual(dump(sorted(expected)));
 }
 
-function expectUntouched(bench: PairBench, records: Records): void {
+function expectUntouched(bench: StorageBench, records: Records): void {
   expect(readCurrent(bench.world.disk)?.store).toBe('db');
   expect([...bench.stores.contents]).toEqual([['db', sorted(records)]]);
 }
@@ -148,7 +148,7 @@ test('a rebuild on a full disk stops the node, and is not mistaken for corruptio
     () => new KvorumError('DISK', 'full', { details: { errno: 'ENOSPC' } }),
   );
   const errors: unknown[] = [];
-  openPair(bench.options, openFolder(bench.options), (error) => errors.push(error));
+  openStorage(bench.options, openDataDir(bench.options), (error) => errors.push(error));
   bench.world.run();
   expect(errors).toMatchObject([
     { code: 'DISK', message: expect.stringContaining('too full to rebuild') as unknown },

@@ -16,7 +16,7 @@ function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
       set: (_delayMs: number, callback: () => void) => timers.push(callback),
       clear: () => undefined,
       defer: (run: () => void) => run(),
-      atTurnEnd: (run: () => void) => run(),
+      atTickEnd: (run: () => void) => run(),
     },
   };
 }
@@ -56,9 +56,9 @@ function heldWriter(): {
 it('flushes immediately on request, even after a batch in progress', () => {
   const { batches, timers, stateMachine, writer, applyNoop } = heldWriter();
   applyNoop(1);
-  writer.hasten();
+  writer.flushSoon();
   applyNoop(2);
-  writer.hasten();
+  writer.flushSoon();
   batches.shift()?.(undefined);
   batches.shift()?.(undefined);
   expect(stateMachine.durableAppliedIndex).toBe(2);
@@ -84,8 +84,8 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
   const failures: Error[] = [];
   const stateMachine = openMachine(store);
   const config = { store: { groupBytesMax: 1_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
-  const refusal = new Error('the disk is gone');
-  store.writeBatch = (_operations, done) => done(refusal);
+  const rejection = new Error('the disk is gone');
+  store.writeBatch = (_operations, done) => done(rejection);
   const writer = new StoreWriter(
     { env: envOf(timers), config, stateMachine, store, fail: (error) => failures.push(error) },
     { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
@@ -93,7 +93,7 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
   stateMachine.applyEntry({ index: 1, term: 1, times: undefined, commands: [] });
   writer.noteApplied();
   timers.shift()?.();
-  expect(failures).toEqual([refusal]);
+  expect(failures).toEqual([rejection]);
   expect(stateMachine.durableAppliedIndex).toBe(0);
 });
 

@@ -2,8 +2,8 @@
 // in the stream. `held` produces the frames that the test supplies.
 
 import { KvorumError } from '../../src/base/errors.js';
-import type { Caller } from '../../src/server/front/caller.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../../src/server/front/streams.js';
+import type { Caller } from '../../src/server/api/caller.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../../src/server/api/streams.js';
 
 export interface NumbersArgument {
   readonly count: number;

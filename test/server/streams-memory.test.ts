@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { survivorsOf } from '../survivors.js';
-import { ClientsWorld } from './clients-world.js';
+import { ClientsWorld } from './websocket-world.js';
 
 test('streams opened and closed by a client that does not read do not accumulate', async () => {
   const world = new ClientsWorld({ streamsMax: 10 });

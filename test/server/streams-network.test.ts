@@ -8,13 +8,13 @@ import type { KvorumError } from '../../src/base/errors.js';
 import type { ClientEngine } from '../../src/client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../src/client/engine/env.js';
 import { World } from '../../src/sim/run/world.js';
-import { calmPlan } from '../../src/sim/testing/plan.js';
+import { faultFreePlan } from '../../src/sim/testing/plan.js';
 import { clientProcess, createClient } from '../../src/sim/world/client.js';
-import { decodeServerFrames } from '../../src/wire/clients/answer-codec.js';
+import { decodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
-import type { ServerFrame, StreamData } from '../../src/wire/clients/answers.js';
+import type { ServerFrame, StreamData } from '../../src/wire/clients/responses.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
-import { clientHello } from './clients-world.js';
+import { clientHello } from './websocket-world.js';
 import { Held, Numbers, numberOf, numbersArgument } from './stream-topics.js';
 
 const frameBytes = 1_000;
@@ -26,7 +26,7 @@ class StreamWorld {
   private clients = 0;
 
   constructor(seed: number) {
-    const plan = calmPlan(seed, 3);
+    const plan = faultFreePlan(seed, 3);
     const conditions = { ...plan.conditions, latencyUsMin: 2_000, latencyUsMean: 1_000 };
     this.world = new World({ ...plan, conditions }, 'words', undefined, { ...this.topics, held: this.held });
     this.until(() => this.world.machines.every(({ node }) => node?.isReady === true), 'the cluster');
@@ -144,7 +144,7 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     const { world, topics } = streams;
     const [fast, slow, narrow, cut] = ['fast', 'slow', 'narrow', 'cut'].map((name) => streams.connect(name));
     if (fast === undefined || slow === undefined || narrow === undefined || cut === undefined) return;
-    world.network.narrow([['n1', 'narrow']], { bytesPerSecond: 250_000, bufferBytesMax: 16_000_000 });
+    world.network.throttle([['n1', 'narrow']], { bytesPerSecond: 250_000, bufferBytesMax: 16_000_000 });
     slow.delayMs = 50;
     fast.read('fast', 5_000, 64_000);
     slow.read('slow', 200, 8_000);

@@ -5,8 +5,8 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { LinkId } from '../../src/base/env.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
-import type { StreamData } from '../../src/wire/clients/answers.js';
-import { ClientsWorld } from './clients-world.js';
+import type { StreamData } from '../../src/wire/clients/responses.js';
+import { ClientsWorld } from './websocket-world.js';
 import { numberOf, numbersArgument, type HeldSource } from './stream-topics.js';
 
 const text = (value: string): Uint8Array => Buffer.from(value);
@@ -151,7 +151,7 @@ describe('a stream', () => {
     world.turns();
     const kinds = world.take(1).map(({ kind }) => kind);
     expect(kinds).toEqual(['streamData', 'streamData', 'streamData']);
-    world.requests[0]?.caller.answer({ kind: 'counted', requestId: 4, revision: 1, count: 1 });
+    world.requests[0]?.caller.respond({ kind: 'counted', requestId: 4, revision: 1, count: 1 });
     world.turns();
     expect(world.take(1)).toMatchObject([{ kind: 'counted' }]);
   });
@@ -486,8 +486,8 @@ describe('a stream that cannot be opened', () => {
         argument: text(''),
         creditBytes: 1,
       } as const;
-      const words = `this node does not support the stream topic "${topic}"`;
-      expect(endOf(world, open)).toEqual([i + 1, 'UNSUPPORTED', words]);
+      const message = `this node does not support the stream topic "${topic}"`;
+      expect(endOf(world, open)).toEqual([i + 1, 'UNSUPPORTED', message]);
     }
     expect(world.closed.size).toBe(0);
   });

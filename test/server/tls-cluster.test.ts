@@ -9,14 +9,14 @@ import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
-import { keyFingerprintOf } from '../../src/certificates/judge.js';
+import { keyFingerprintOf } from '../../src/certificates/verify.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer, type RunningServer } from '../../src/server/server.js';
-import { authorityOf, issued, type TestAuthority, type TestLeaf } from '../certificates/helpers.js';
+import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
 import { steadyLeader } from '../e2e/processes.js';
 import { upgradeRequest } from '../transport/harness.js';
-import { InVain, patienceMs, until } from '../waiting.js';
+import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 
 const ids = ['n1', 'n2', 'n3'] as const;
 const closers: (() => unknown)[] = [];
@@ -36,10 +36,10 @@ interface TlsCluster {
 }
 
 /** `isSecure` enables TLS from the first start. The certificate files and `config` exist either way. */
-async function startCluster(authority: TestAuthority, isSecure = true, settings = {}): Promise<TlsCluster> {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
-  closers.push(() => rmSync(folder, { recursive: true, force: true }));
-  const certs = join(folder, 'certs');
+async function startCluster(authority: TestCa, isSecure = true, settings = {}): Promise<TlsCluster> {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
+  closers.push(() => rmSync(directory, { recursive: true, force: true }));
+  const certs = join(directory, 'certs');
   mkdirSync(certs);
   const write = (name: string, text: string): void => {
     writeFileSync(join(certs, `${name}.new`), text);
@@ -58,12 +58,12 @@ async function startCluster(authority: TestAuthority, isSecure = true, settings 
   const servers: RunningServer[] = [];
   for (const nodeId of ids) {
     const health = nodeId === 'n1' ? { health: `127.0.0.1:${healthPort}` } : {};
-    const dataDirectory = join(folder, nodeId);
+    const dataDirectory = join(directory, nodeId);
     servers.push(await startServer({ nodeId, cluster: first, dataDirectory, logLevel: 'silent', ...health }));
   }
   closers.push(() => Promise.all(servers.map((server) => server.stop())));
   await until(() => servers.every((server) => server.status().leaderId !== undefined), 'a leader');
-  return { folder, servers, ports, healthPort, config: cluster, write, give };
+  return { folder: directory, servers, ports, healthPort, config: cluster, write, give };
 }
 
 interface Guest {
@@ -87,15 +87,15 @@ const termsOf = ({ servers }: TlsCluster): number[] => servers.map((server) => s
 
 describe('a cluster with certificates', () => {
   test('works with the client library', async () => {
-    const authority = authorityOf();
+    const authority = caOf();
     const { ports } = await startCluster(authority);
     const endpoints = ports.map((port) => `127.0.0.1:${port}`);
     const own = issued(authority, 'user/orders');
-    await using client = await connectClient({ endpoints, tls: own, timeoutMs: patienceMs });
+    await using client = await connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs });
     await client.put('greeting', 'hello');
     expect((await client.get('greeting'))?.text()).toBe('hello');
     expect((await client.status()).nodes).toHaveLength(3);
-    const strange = issued(authorityOf(), 'user/orders');
+    const strange = issued(caOf(), 'user/orders');
     const tls = { ...strange, ca: authority.pem + strange.ca };
     // On a stalled machine the deadline can pass before any node has refused the connection.
     const isRefused = (options: object, reason: string) => async (): Promise<boolean> => {
@@ -104,7 +104,7 @@ describe('a cluster with certificates', () => {
         () => undefined,
         (failure: Error) => failure,
       );
-      if (error === undefined) throw new InVain('the client was admitted');
+      if (error === undefined) throw new AbortWait('the client was admitted');
       if (!error.message.includes(reason)) throw error;
       return true;
     };
@@ -113,7 +113,7 @@ describe('a cluster with certificates', () => {
   });
 
   test('serves its users, and health checks on a separate address', async () => {
-    const authority = authorityOf();
+    const authority = caOf();
     const { ports, healthPort } = await startCluster(authority);
     const guest = comeAs(issued(authority, 'user/orders'), ports[0] ?? 0);
     await until(() => guest.text.startsWith('HTTP/1.1 101 '), 'the upgrade');
@@ -131,10 +131,10 @@ describe('a cluster with certificates', () => {
   });
 
   test('can be migrated from plain text by a rolling restart', async () => {
-    const authority = authorityOf();
+    const authority = caOf();
     const cluster = await startCluster(authority, false);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
-    await using before = await connectClient({ endpoints, timeoutMs: patienceMs });
+    await using before = await connectClient({ endpoints, timeoutMs: waitTimeoutMs });
     await before.put('greeting', 'hello');
     const restart = async (at: number): Promise<void> => {
       const nodeId = ids[at] ?? expect.unreachable();
@@ -155,7 +155,7 @@ describe('a cluster with certificates', () => {
     await using after = await connectClient({
       endpoints,
       tls: issued(authority, 'user/orders'),
-      timeoutMs: patienceMs,
+      timeoutMs: waitTimeoutMs,
     });
     expect((await after.get('greeting'))?.text()).toBe('by those without');
     await after.put('greeting', 'by those with');
@@ -168,14 +168,14 @@ describe('a cluster with certificates', () => {
   });
 
   test('rotates its CA in steps, without a leader change', async () => {
-    const [old, next] = [authorityOf(), authorityOf()];
+    const [old, next] = [caOf(), caOf()];
     const cluster = await startCluster(old, true, steadyLeader);
     const terms = termsOf(cluster);
     const guests = cluster.ports.map((port) => comeAs(issued(old, 'user/orders'), port));
     await until(() => guests.every(({ text }) => text.startsWith('HTTP/1.1 101 ')), 'upgrades');
     let tls = issued(old, 'user/stock');
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
-    const client = await connectClient({ endpoints, tls: () => tls, timeoutMs: patienceMs });
+    const client = await connectClient({ endpoints, tls: () => tls, timeoutMs: waitTimeoutMs });
     closers.push(() => client.close());
     const stopping = new AbortController();
     let written = 0;
@@ -210,14 +210,14 @@ describe('a cluster with certificates', () => {
   });
 
   test('fails a denied client immediately, unless it can present another certificate', async () => {
-    const authority = authorityOf();
+    const authority = caOf();
     const cluster = await startCluster(authority);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
     const own = issued(authority, 'user/orders');
     const renewed = issued(authority, 'user/orders');
     let tls = own;
-    await using client = await connectClient({ endpoints, tls: own, timeoutMs: patienceMs });
-    await using other = await connectClient({ endpoints, tls: () => tls, timeoutMs: patienceMs });
+    await using client = await connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs });
+    await using other = await connectClient({ endpoints, tls: () => tls, timeoutMs: waitTimeoutMs });
     await client.put('greeting', 'hello');
     const watch = client.watch({ prefix: 'greeting' });
     await watch.started;
@@ -232,13 +232,15 @@ describe('a cluster with certificates', () => {
     await expect(client.get('greeting')).rejects.toMatchObject(denied);
     await expect(client.put('greeting', 'bye')).rejects.toMatchObject(denied);
     await expect(client.status()).rejects.toMatchObject(denied);
-    await expect(connectClient({ endpoints, tls: own, timeoutMs: patienceMs })).rejects.toMatchObject(denied);
+    await expect(connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs })).rejects.toMatchObject(
+      denied,
+    );
     expect((await other.get('greeting'))?.text()).toBe('hello');
     await other.put('greeting', 'again');
   });
 
   test('disconnects denied identities, and keeps its certificates when a file is broken', async () => {
-    const authority = authorityOf();
+    const authority = caOf();
     const cluster = await startCluster(authority);
     const [port = 0] = cluster.ports;
     const [lost, kept] = ['lost', 'kept'].map((name) => comeAs(issued(authority, `user/${name}`), port));
@@ -261,11 +263,11 @@ describe('a node does not start', () => {
     ['0.0.0.0:7401', {}, 'without TLS anyone who reaches it has full access: set up certificates'],
     ['n1.example:7401', {}, 'or pass --insecure'],
     ['127.0.0.1:7401', { name: 'shop', tls: { folder: '/nowhere' } }, 'cannot read /nowhere/ca.crt'],
-  ])('at %s with %j', async (address, more, words) => {
+  ])('at %s with %j', async (address, more, message) => {
     const cluster = parseClusterConfig({ ...more, members: members(address) }, 'test');
     const dataDirectory = join(tmpdir(), 'kvorum-never-made');
     const started = startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
-    await expect(started).rejects.toThrow(words);
+    await expect(started).rejects.toThrow(message);
   });
 
   test('with tls and a missing or invalid name', () => {

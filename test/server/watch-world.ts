@@ -3,7 +3,7 @@
 
 import type { KeySpan } from '../../src/kv/commands.js';
 import { subMax } from '../../src/kv/records/schema.js';
-import type { StreamOut, StreamSource } from '../../src/server/front/streams.js';
+import type { StreamOut, StreamSource } from '../../src/server/api/streams.js';
 import { WatchHub } from '../../src/server/watch/hub.js';
 import {
   decodeWatchFrames,
@@ -42,7 +42,7 @@ export class WatchWorld {
       confirmMs: 1_000,
       waitingBytesMax,
       seed: 1,
-      awaitReadPoint: (reached) => {
+      awaitReadBarrier: (reached) => {
         let isWanted = true;
         this.time.timers.defer(() => {
           if (isWanted) reached();
@@ -52,7 +52,7 @@ export class WatchWorld {
         };
       },
       report: () => undefined,
-      damaged: (error) => {
+      corrupted: (error) => {
         throw error;
       },
     });

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Input, Persist } from '../../src/raft/io.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { LogEntry } from '../../src/raft/types.js';
-import { Bench, type Fake } from './checkers-bench.js';
+import { CheckerFixture, type Fake } from './checkers-fixture.js';
 
 const now = 0;
 
@@ -20,7 +20,7 @@ describe('the votes of a new leader', () => {
     };
   };
   const elected = (...inputs: readonly Input[]): string[] => {
-    const bench = new Bench().start('a', candidate).see('a', candidate);
+    const bench = new CheckerFixture().start('a', candidate).see('a', candidate);
     for (const input of inputs) bench.step('a', input);
     return bench.see('a', leader).ids;
   };
@@ -42,8 +42,8 @@ describe('the durable index', () => {
     return { index, term, kind: 'command', payload: new Uint8Array(0) };
   };
   /** Entry 2 of term 1 is replaced by one of term 2 while the disk still writes it. */
-  const replacing = (durable: number): Bench =>
-    new Bench()
+  const replacing = (durable: number): CheckerFixture =>
+    new CheckerFixture()
       .start('a', { term: 2, terms: [1], durable: 1 })
       .start('a', { term: 2, terms: [1, 2], durable })
       .step('a', { kind: 'timeout', now }, { persist: unit(1), entries: [entry(2, 1)], truncateSuffix: 2 })
@@ -61,7 +61,7 @@ describe('the index of a read', () => {
     return { role: 'leader', term: 1, votedFor: 'a', terms: [1, 1, 1], committed: index };
   };
   const answered = (readIndex: number, commit: number): string[] =>
-    new Bench()
+    new CheckerFixture()
       .see('b', { ...committed(commit), role: 'follower' })
       .start('a', committed(1))
       .step('a', { kind: 'readIndex', requestId: 7, now })
@@ -75,7 +75,7 @@ describe('the index of a read', () => {
   });
 
   it('is discarded when the member restarts or the read fails', () => {
-    const bench = new Bench().see('b', committed(3)).start('a', committed(1));
+    const bench = new CheckerFixture().see('b', committed(3)).start('a', committed(1));
     bench.step('a', { kind: 'readIndex', requestId: 7, now }, { readsFailed: [7] });
     bench.step('a', { kind: 'readIndex', requestId: 8, now }).start('a', committed(1));
     for (const requestId of [7, 8]) {
@@ -101,7 +101,7 @@ describe('a leader', () => {
     return { kind: 'message', now: timeMs, message: result };
   };
   const led = (...inputs: readonly Input[]): string[] => {
-    const bench = new Bench().start('a', leader);
+    const bench = new CheckerFixture().start('a', leader);
     for (const input of inputs) bench.step('a', input);
     return bench.ids;
   };
@@ -120,7 +120,7 @@ describe('a leader', () => {
     expect(led(timer(0), ...busyFrom(0).slice(0, 15), timer(310), ...busyFrom(310).slice(0, 15))).toEqual([]);
     expect(led(timer(0), heard(10), heard(5_000), timer(5_001))).toEqual([]);
     // That the timer comes late is not the leader's fault.
-    const overloaded = new Bench().start('a', { ...leader, deadlineMs: 50 });
+    const overloaded = new CheckerFixture().start('a', { ...leader, deadlineMs: 50 });
     for (const input of [timer(0), ...busyFrom(0)]) overloaded.step('a', input);
     expect(overloaded.ids).toEqual([]);
   });
@@ -128,7 +128,7 @@ describe('a leader', () => {
   it('may check its quorum late when timers are late, but not indefinitely', () => {
     // Each timer fires 40 ms late and is flagged as late, and the next one is due 20 ms later.
     const late = (count: number): string[] => {
-      const bench = new Bench().start('a', { ...leader, deadlineMs: 20 }).step('a', timer(0));
+      const bench = new CheckerFixture().start('a', { ...leader, deadlineMs: 20 }).step('a', timer(0));
       for (let i = 1; i <= count; i++) {
         bench.is('a', { ...leader, deadlineMs: 60 * i + 20 });
         bench.step('a', { kind: 'timeout', isLate: true, now: 60 * i });
@@ -155,8 +155,8 @@ describe('a leader', () => {
   });
 
   it('gets a new timeout when it is elected again', () => {
-    const again = (...between: readonly Fake[]): Bench => {
-      const bench = new Bench().start('a', leader).step('a', timer(0));
+    const again = (...between: readonly Fake[]): CheckerFixture => {
+      const bench = new CheckerFixture().start('a', leader).step('a', timer(0));
       for (const fake of between) bench.is('a', fake).step('a', timer(400));
       return bench.is('a', { ...leader, term: 4 }).step('a', timer(400));
     };

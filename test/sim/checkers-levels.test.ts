@@ -1,7 +1,7 @@
 // Tests the format level checker with mixed-version clusters that each have one error.
 
 import { describe, expect, it } from 'vitest';
-import { Bench, type Fake } from './checkers-bench.js';
+import { CheckerFixture, type Fake } from './checkers-fixture.js';
 
 /** A log whose entries are of these levels, all applied. */
 function log(levels: readonly number[], formatLevel: number): Fake {
@@ -11,11 +11,11 @@ function log(levels: readonly number[], formatLevel: number): Fake {
   return { term: 1, terms, payloads, committed: all, applied: all, durablyApplied: all, formatLevel };
 }
 
-const bothNew = (): Bench => new Bench().runs('a', 2).runs('b', 2);
+const bothNew = (): CheckerFixture => new CheckerFixture().runs('a', 2).runs('b', 2);
 
 describe('a mixed-version cluster', () => {
   it('may stay at the old level, or upgrade once all members support the new one', () => {
-    const older = new Bench()
+    const older = new CheckerFixture()
       .runs('a', 1)
       .runs('b', 2)
       .see('a', log([1], 1))
@@ -31,13 +31,13 @@ describe('a mixed-version cluster', () => {
 
   it('must not upgrade while a member has never run software that supports the level', () => {
     expect(
-      new Bench()
+      new CheckerFixture()
         .runs('a', 2)
         .runs('b', 1)
         .see('a', log([2], 1)).ids,
     ).toEqual(['formatLevel']);
     // The level comes from the state without an entry, as after a bootstrap or snapshot.
-    expect(new Bench().runs('a', 2).runs('b', 1).see('a', log([], 2)).ids).toEqual(['formatLevel']);
+    expect(new CheckerFixture().runs('a', 2).runs('b', 1).see('a', log([], 2)).ids).toEqual(['formatLevel']);
     // Having run it once is enough: a downgraded member has to be upgraded again.
     expect(
       bothNew()
@@ -47,7 +47,7 @@ describe('a mixed-version cluster', () => {
   });
 
   it('never holds an entry or state that the running software does not support', () => {
-    const setBack = (): Bench =>
+    const setBack = (): CheckerFixture =>
       bothNew()
         .see('a', log([1, 2], 2))
         .runs('b', 1);
@@ -57,7 +57,7 @@ describe('a mixed-version cluster', () => {
   });
 
   it('never lowers its level', () => {
-    const raised = (): Bench => bothNew().see('a', log([1, 2], 2));
+    const raised = (): CheckerFixture => bothNew().see('a', log([1, 2], 2));
     expect(raised().see('a', log([1, 2, 1], 2)).ids).toEqual([]);
     expect(raised().see('a', log([1, 2, 1], 1)).ids).toEqual(['formatLevel']);
     expect(raised().see('a', log([1, 2], 1), 2).ids).toEqual(['formatLevel']);

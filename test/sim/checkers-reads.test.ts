@@ -27,7 +27,7 @@ function read(
   };
 }
 
-function judge(operations: readonly OperationRecord[], clockStoodMs = 0): string[] {
+function verify(operations: readonly OperationRecord[], clockStoodMs = 0): string[] {
   const violations = new Violations(() => 0);
   checkReadLevels(operations, clockStoodMs, violations);
   return violations.list.map(({ id }) => id);
@@ -36,19 +36,19 @@ function judge(operations: readonly OperationRecord[], clockStoodMs = 0): string
 describe('stale reads', () => {
   it('are never older than what the client has already seen', () => {
     const seen = read('c1', undefined, [0, 10], 7);
-    expect(judge([seen, read('c1', serializable, [11, 12], 6)])).toEqual(['ownWrites']);
-    expect(judge([seen, read('c1', serializable, [11, 12], 7)])).toEqual([]);
-    expect(judge([seen, read('c1', serializable, [9, 12], 6)])).toEqual([]);
-    expect(judge([seen, read('c2', serializable, [11, 12], 6)])).toEqual([]);
+    expect(verify([seen, read('c1', serializable, [11, 12], 6)])).toEqual(['ownWrites']);
+    expect(verify([seen, read('c1', serializable, [11, 12], 7)])).toEqual([]);
+    expect(verify([seen, read('c1', serializable, [9, 12], 6)])).toEqual([]);
+    expect(verify([seen, read('c2', serializable, [11, 12], 6)])).toEqual([]);
   });
 
   it('respect their staleness bound', () => {
     const bounded = { kind: 'bounded', maxStalenessMs: 100 } as const;
     const seen = read('c1', undefined, [0, 10], 7);
-    expect(judge([seen, read('c2', bounded, [200, 201], 6)])).toEqual(['staleness']);
-    expect(judge([seen, read('c2', bounded, [200, 201], 7)])).toEqual([]);
-    expect(judge([seen, read('c2', bounded, [105, 201], 6)])).toEqual([]);
-    expect(judge([seen, read('c2', bounded, [200, 201], 6)], 90)).toEqual([]);
+    expect(verify([seen, read('c2', bounded, [200, 201], 6)])).toEqual(['staleness']);
+    expect(verify([seen, read('c2', bounded, [200, 201], 7)])).toEqual([]);
+    expect(verify([seen, read('c2', bounded, [105, 201], 6)])).toEqual([]);
+    expect(verify([seen, read('c2', bounded, [200, 201], 6)], 90)).toEqual([]);
   });
 });
 
@@ -56,7 +56,7 @@ describe('a lease read', () => {
   const led = (name: string, currentTerm: number, role = 'leader') => ({ name, raft: { role, currentTerm } });
   const judgeLease = (others: readonly ReturnType<typeof led>[], leaseReads: number): string[] => {
     const violations = new Violations(() => 0);
-    new LeaseChecker(violations, () => [led('n1', 3), ...others]).look(led('n1', 3), leaseReads);
+    new LeaseChecker(violations, () => [led('n1', 3), ...others]).observe(led('n1', 3), leaseReads);
     return violations.list.map(({ id }) => id);
   };
 

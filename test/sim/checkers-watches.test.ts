@@ -8,7 +8,7 @@ import type { OperationRecord, RecordSeen } from '../../src/sim/history/history.
 import type {
   BatchSeen,
   EventSeen,
-  WatchLife,
+  WatchSession,
   WatchNote,
   WatchRecord,
 } from '../../src/sim/history/watches.js';
@@ -63,11 +63,11 @@ function given(batch: BatchSeen, compactedRevision = 0): WatchNote {
 const mark = (revision: number): WatchNote => ({ kind: 'mark', revision });
 const all = [1, 2, 3, 4, 5].map((revision) => given(changes(revision)));
 
-function life(notes: readonly WatchNote[], fields: Partial<WatchLife> = {}): WatchLife {
+function life(notes: readonly WatchNote[], fields: Partial<WatchSession> = {}): WatchSession {
   return { openedUs: 0, place: { revision: 0 }, notes: [...notes], readCount: 0, ...fields };
 }
 
-function foundIn(lives: readonly WatchLife[], fields: Partial<WatchRecord> = {}): string[] {
+function foundIn(lives: readonly WatchSession[], fields: Partial<WatchRecord> = {}): string[] {
   const violations = new Violations(() => 0);
   const watch = { name: 'w1', prefix: '', from: 'place' as const, previous: true, ...fields };
   const result = { kind: 'read' as const, revision: 4, records: [] };

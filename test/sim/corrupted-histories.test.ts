@@ -69,7 +69,7 @@ describe('one error in a correct history', () => {
 });
 
 /** Replaces one response with another operation's, or slightly changes one of its numbers or values. */
-function withOtherAnswer(operations: readonly HistoryOperation[], prng: Prng): HistoryOperation[] {
+function withOtherResponse(operations: readonly HistoryOperation[], prng: Prng): HistoryOperation[] {
   const told = operations.filter(({ out }) => Object.keys(out).length > 1);
   if (told.length === 0) return [...operations];
   const changed = prng.pick(told);
@@ -94,7 +94,7 @@ describe('compared with a model that tries every order and revision', () => {
     for (let i = 0; i < 2_500; i++) {
       const honest = honestHistory(prng, drawOptions(prng, 7));
       expect([i, isPossible(honest)]).toEqual([i, true]);
-      const operations = withOtherAnswer(honest, prng);
+      const operations = withOtherResponse(honest, prng);
       const found = complaints(operations);
       if (isPossible(operations)) {
         expect([i, operations, found]).toEqual([i, operations, []]);

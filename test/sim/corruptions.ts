@@ -12,7 +12,7 @@ type Corruption = (
   isTerse: boolean,
 ) => HistoryOperation[] | undefined;
 
-type Answers = readonly (readonly [HistoryOperation, HistoryOutcome])[];
+type Responses = readonly (readonly [HistoryOperation, HistoryOutcome])[];
 
 const isBefore = (one: HistoryOperation, other: HistoryOperation): boolean =>
   (one.ret ?? Infinity) < other.call;
@@ -27,7 +27,7 @@ function sureKeys(clients: readonly Intent[]): Set<string> {
 }
 
 /** Alters responses, picking from the candidates that `change` returns for each operation. */
-function edit(change: (one: HistoryOperation, all: readonly HistoryOperation[]) => Answers): Corruption {
+function edit(change: (one: HistoryOperation, all: readonly HistoryOperation[]) => Responses): Corruption {
   return (clients, prng, isTerse) => {
     const keys = sureKeys(clients);
     const honest = serve(clients, new Store(), isTerse);
@@ -58,7 +58,7 @@ function otherReads(read: HistoryOperation, all: readonly HistoryOperation[]): H
  * error as intended.
  */
 function fault(
-  goWrong: (store: Store, put: (other?: string) => Told, key: string) => Told,
+  goWrong: (store: Store, put: (other?: string) => Reported, key: string) => Reported,
   isOccasion: (put: HistoryOperation, next: readonly HistoryOperation[]) => boolean,
 ): Corruption {
   return (clients, prng, isTerse) => {
@@ -71,8 +71,8 @@ function fault(
     if (places.length === 0) return undefined;
     const { v: wrong } = prng.pick(places);
     class FaultyStore extends Store {
-      override put(key: string, value: string): Told {
-        const put = (other = value): Told => super.put(key, other);
+      override put(key: string, value: string): Reported {
+        const put = (other = value): Reported => super.put(key, other);
         return value === wrong ? goWrong(this, put, key) : put();
       }
     }
@@ -80,7 +80,7 @@ function fault(
   };
 }
 
-type Told = ReturnType<Store['put']>;
+type Reported = ReturnType<Store['put']>;
 
 /** The next operation reads, after the put has returned and before another write starts. */
 const isSeen = (put: HistoryOperation, [next, ...others]: readonly HistoryOperation[]): boolean =>
@@ -91,7 +91,7 @@ const isSeen = (put: HistoryOperation, [next, ...others]: readonly HistoryOperat
 const isCovered = (_put: HistoryOperation, [next, after]: readonly HistoryOperation[]): boolean =>
   next?.op === 'put' && next.out.st === 'ok' && after?.op === 'get';
 
-const lose = (store: Store, put: (other?: string) => Told, key: string): Told => {
+const lose = (store: Store, put: (other?: string) => Reported, key: string): Reported => {
   const before = store.at(key);
   const told = put();
   store.set(key, before);
@@ -163,7 +163,7 @@ export const corruptions = {
     if (!isPut(first) || second === undefined || second.k === first.k || !isBefore(first, second)) return [];
     const turned = (revision: number | undefined): number | undefined =>
       revision === rev ? rev + 1 : revision === rev + 1 ? rev : revision;
-    return all.flatMap((one): Answers => {
+    return all.flatMap((one): Responses => {
       const { mod } = one.out;
       if (one === first || one === second) return [[one, { ...one.out, rev: turned(one.out.rev) ?? 0 }]];
       return mod === undefined || turned(mod) === mod ? [] : [[one, { ...one.out, mod: turned(mod) ?? 0 }]];

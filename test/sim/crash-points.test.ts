@@ -40,7 +40,7 @@ it('acknowledged writes survive a kill before each effect followed by a power lo
 });
 
 /** The node is killed during bootstrap, and loses power before an effect of its next start. */
-function bornTwice(killed: number, powerLost: number): Plan {
+function bootstrappedTwice(killed: number, powerLost: number): Plan {
   const fate = { unsynced: 'none', entries: 'none' } as const;
   const times = { atMs: 101, node: 0, downMs: 5, machine: 'kill', afterEffects: killed } as const;
   const birth: Fault = { kind: 'crash', ...times, nextStarts: [powerLost], thenPower: true, ...fate };
@@ -52,7 +52,7 @@ it('a bootstrapping member does not assume that files from an earlier process ar
   let kills = 0;
   for (let killed = 1; killed <= 24; killed++) {
     for (let powerLost = 1; powerLost <= 16; powerLost++) {
-      const { violations, coverage } = runSimulation(bornTwice(killed, powerLost));
+      const { violations, coverage } = runSimulation(bootstrappedTwice(killed, powerLost));
       expect(violations, `killed before ${killed}, without power before ${powerLost}`).toEqual([]);
       kills += coverage['kill midway'] ?? 0;
     }

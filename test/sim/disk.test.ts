@@ -7,8 +7,8 @@ import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { VirtualDisk, type DiskCrash } from '../../src/sim/world/disk/disk.js';
-import { diskUnitBytes, type UnsyncedFate } from '../../src/sim/world/disk/file.js';
-import type { EntryFate } from '../../src/sim/world/disk/folders.js';
+import { sectorBytes, type UnsyncedFate } from '../../src/sim/world/disk/file.js';
+import type { EntryFate } from '../../src/sim/world/disk/directories.js';
 import { VirtualStore } from '../../src/sim/world/disk/store.js';
 import type { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
@@ -17,7 +17,7 @@ const times = { writeUsMin: 5, writeUsMean: 50, syncUsMin: 20, syncUsMean: 200 }
 const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'all'];
 const entryFates: readonly EntryFate[] = ['none', 'prefix', 'subset', 'all'];
 
-class Bench {
+class DiskFixture {
   readonly scheduler = new Scheduler();
   readonly machine: VirtualDisk;
   process: VirtualProcess;
@@ -64,7 +64,7 @@ const filled = (length: number, byte: number): Uint8Array => new Uint8Array(leng
 
 describe('files', () => {
   it('keep synced data and lose unsynced data in the worst power loss', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(2_000, 1));
     file.writeSync(500, filled(3_000, 2));
     expect(file.sizeSync()).toBe(3_500);
@@ -73,7 +73,7 @@ describe('files', () => {
   });
 
   it('keep the page cache when only the process dies, and its writes are still not durable then', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     bench.durableFile('a', filled(100, 1)).writeSync(0, filled(100, 2));
     bench.crash({ kind: 'kill' });
     expect(bench.read('a')).toEqual(filled(100, 2));
@@ -82,7 +82,7 @@ describe('files', () => {
   });
 
   it('let a new process make durable what the one before it wrote', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     bench.durableFile('a', filled(100, 1)).writeSync(0, filled(100, 2));
     bench.crash({ kind: 'kill' });
     bench.disk.openSync('a', { create: false }).syncSync();
@@ -98,7 +98,7 @@ describe('files', () => {
         fc.constantFrom(...unsyncedFates),
         fc.array(fc.tuple(fc.nat(4_000), fc.integer({ min: 1, max: 2_000 })), { minLength: 1, maxLength: 6 }),
         (seed, fate, writes) => {
-          const bench = new Bench(seed);
+          const bench = new DiskFixture(seed);
           const file = bench.durableFile('a', filled(6_000, 0));
           const states: Uint8Array[] = [file.readSync(0, 6_000)];
           for (const [i, [offset, length]] of writes.entries()) {
@@ -108,10 +108,10 @@ describe('files', () => {
           bench.crash(power(fate));
           const after = bench.read('a');
           const kept = new Set<number>();
-          for (let start = 0; start < after.length; start += diskUnitBytes) {
-            const unit = Buffer.from(after.subarray(start, start + diskUnitBytes));
+          for (let start = 0; start < after.length; start += sectorBytes) {
+            const unit = Buffer.from(after.subarray(start, start + sectorBytes));
             const state = states.findLastIndex((bytes) =>
-              unit.equals(bytes.subarray(start, start + diskUnitBytes)),
+              unit.equals(bytes.subarray(start, start + sectorBytes)),
             );
             expect(state).toBeGreaterThanOrEqual(0);
             kept.add(state);
@@ -126,7 +126,7 @@ describe('files', () => {
   });
 
   it('sync only what was written before the sync was requested', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(100, 1));
     file.writeSync(0, filled(100, 2));
     let synced = false;
@@ -144,7 +144,7 @@ describe('files', () => {
   it('show nothing of a write in flight, and part of it if the process dies', () => {
     const lengths = new Set<number>();
     for (let seed = 0; seed < 40; seed++) {
-      const bench = new Bench(seed);
+      const bench = new DiskFixture(seed);
       const file = bench.durableFile('a', filled(10, 0));
       file.write(0, [filled(4, 1), filled(4, 1)], () => expect.unreachable('the process died'));
       expect(file.readSync(0, 10)).toEqual(filled(10, 0));
@@ -158,7 +158,7 @@ describe('files', () => {
 
 describe('directory entries', () => {
   it('need a directory sync for creating, renaming and removing', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     bench.durableFile('old', filled(10, 1));
     bench.durableFile('gone', filled(10, 2));
     bench.disk.openSync('new', { create: true }).syncSync();
@@ -178,7 +178,7 @@ describe('directory entries', () => {
   it('never show a partial rename', () => {
     for (let seed = 0; seed < 50; seed++) {
       for (const fate of entryFates) {
-        const bench = new Bench(seed);
+        const bench = new DiskFixture(seed);
         bench.durableFile('current', filled(4, 1));
         const file = bench.disk.openSync('temporary', { create: true });
         file.writeSync(0, filled(4, 2));
@@ -191,7 +191,7 @@ describe('directory entries', () => {
   });
 
   it('are lost with a directory whose own entry was never synced', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     bench.disk.makeDirectorySync('wal');
     bench.disk.openSync('wal/1', { create: true }).syncSync();
     bench.disk.syncDirectorySync('wal');
@@ -206,7 +206,7 @@ describe('directory entries', () => {
   });
 
   it('of a zeroed file need the sync too, its content does not', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     bench.disk.createZeroed('a', 3_000, (error) => expect(error).toBeUndefined());
     bench.disk.createZeroed('b', 3_000, (error) => expect(error).toBeUndefined());
     bench.settle();
@@ -226,7 +226,7 @@ describe('faults of the disk', () => {
     KvorumError.is(error, 'DISK') ? error.details['errno'] : error;
 
   it('fail one sync and never write its data, although reads still show it', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(10, 1));
     file.writeSync(0, filled(10, 2));
     bench.machine.failNextSync = true;
@@ -242,7 +242,7 @@ describe('faults of the disk', () => {
   });
 
   it('reject growth on a full disk, keep what fitted, and allow overwrites', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(100, 1));
     bench.machine.capacityBytes = 150;
     const seen: unknown[] = [];
@@ -258,7 +258,7 @@ describe('faults of the disk', () => {
   });
 
   it('block all operations of a crashing process', () => {
-    const bench = new Bench();
+    const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(10, 1));
     bench.process.doomed = true;
     expect(() => file.writeSync(0, filled(10, 2))).toThrow('EIO');

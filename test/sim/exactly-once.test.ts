@@ -9,7 +9,7 @@ import { checkExactlyOnce } from '../../src/sim/checkers/clients/exactly-once.js
 import { checkLinearizability } from '../../src/sim/checkers/clients/linearizability.js';
 import { checkByRevisions } from '../../src/sim/checkers/clients/revisions.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
-import { damages, type DamageName, finalStateOf, honestHistory } from './linearizability-model.js';
+import { corruptions, type CorruptionName, finalStateOf, honestHistory } from './linearizability-model.js';
 
 const options = {
   operations: 120,
@@ -20,7 +20,7 @@ const options = {
   deletes: 0.08,
   swaps: 0.2,
 };
-const names = Object.keys(damages) as DamageName[];
+const names = Object.keys(corruptions) as CorruptionName[];
 
 function byRevisions(operations: readonly HistoryOperation[]): string[] {
   return [...checkByRevisions(operations), ...checkExactlyOnce(operations)].map(({ id }) => id);
@@ -33,7 +33,7 @@ describe('black box and replay by revisions', () => {
       const prng = new Prng(seed);
       const honest = honestHistory(prng, options);
       const name = prng.pick(names);
-      const history = seed % 2 === 0 ? damages[name](honest, prng) : honest;
+      const history = seed % 2 === 0 ? corruptions[name](honest, prng) : honest;
       // Not every corruption applies to every history.
       const isDamaged = history !== honest && history !== undefined;
       const judged = history ?? honest;

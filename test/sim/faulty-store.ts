@@ -116,13 +116,13 @@ export function serve(intents: readonly Intent[], store: Store, isTerse: boolean
     const { c, keys, kind, call, at, ret, outcome } = intent;
     const isLate = outcome !== 'known' && at > ret;
     const target = { k: keys.join(','), ...(keys.length > 1 ? { keys } : {}) };
-    const { out, ...asked } = answer(intent, store, isTerse);
+    const { out, ...asked } = respond(intent, store, isTerse);
     const told: HistoryOutcome = outcome === 'known' ? out : { st: 'unknown' };
     return { c, op: kind, ...target, ...asked, call, ret: isLate ? null : ret, out: told };
   });
 }
 
-function answer(
+function respond(
   { keys, kind, value, isGuess, outcome }: Intent,
   store: Store,
   isTerse: boolean,

@@ -2,9 +2,9 @@
 // reported.
 
 import { describe, expect, it } from 'vitest';
-import type { Aftermath, CorePlan, Fault } from '../../src/sim/plan/faults.js';
-import { planOf } from '../../src/sim/plan/draw.js';
-import { theLeader } from '../../src/sim/plan/faults.js';
+import type { PermanentFault, CorePlan, Fault } from '../../src/sim/plan/faults.js';
+import { planOf } from '../../src/sim/plan/generate.js';
+import { leaderPlaceholder } from '../../src/sim/plan/faults.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 
@@ -13,7 +13,7 @@ function planFor(nodes: number, core: CorePlan, faults: readonly Fault[] = [], s
   return { ...plan, core, faults };
 }
 
-const coreWithout = (nodes: number, states: Readonly<Record<number, Aftermath>>): CorePlan => ({
+const coreWithout = (nodes: number, states: Readonly<Record<number, PermanentFault>>): CorePlan => ({
   nodes: Array.from({ length: nodes }, (_, i) => i).filter((node) => states[node] === undefined),
   others: Object.entries(states).map(([node, state]) => ({ node: Number(node), state })),
 });
@@ -24,9 +24,9 @@ describe('a core', () => {
       for (const node of [0, 1, 2]) {
         // The leader is isolated for a while beforehand.
         const ways = [
-          [theLeader.name, 'n1'],
-          [theLeader.name, 'n2'],
-          [theLeader.name, 'n3'],
+          [leaderPlaceholder.name, 'n1'],
+          [leaderPlaceholder.name, 'n2'],
+          [leaderPlaceholder.name, 'n3'],
         ] as const;
         const cut: Fault = { kind: 'cut', atMs: 2_000, untilMs: 3_900, ways };
         const plan = planFor(3, coreWithout(3, { [node]: state }), [cut], 10 + node);

@@ -15,7 +15,7 @@ function line(fields: Readonly<Record<string, unknown>>): string {
   return JSON.stringify({ ...(JSON.parse(good) as object), ...fields });
 }
 
-function refusal(...lines: readonly string[]): KvorumError {
+function rejection(...lines: readonly string[]): KvorumError {
   try {
     parseHistory(lines.join('\n'));
   } catch (error) {
@@ -94,9 +94,9 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     [{ op: 'delete', v: null, k: ['a', 'b', 'a'] }, 'k[2] is "a", which is in the list already'],
     [{ op: 'delete', v: null, k: ['a', 'b'], out: { st: 'ok', n: 3 } }, 'out.n is 3, more than the 2 of k'],
     [{ op: 'delete', v: null, out: { st: 'ok', n: 2 } }, 'out.n is 2, more than the 1 of k'],
-  ])('%j', (fields, words) => {
-    const error = refusal(good, '', line({ call: 3, ret: 4, ...withTimes(fields) }));
-    expect(error.message).toContain(`history line 3: ${words}`);
+  ])('%j', (fields, description) => {
+    const error = rejection(good, '', line({ call: 3, ret: 4, ...withTimes(fields) }));
+    expect(error.message).toContain(`history line 3: ${description}`);
     expect(error.details).toMatchObject({ line: 3 });
   });
 
@@ -110,14 +110,14 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     ['txn', [{ op: 'increment', k: 'x', v: 2 }], 'steps[0].v is 2, but a step that increments has none'],
     ['txn', [{ op: 'set', k: 'x', v: ['a', 1] }], 'steps[0].v[1] is 1, not a string'],
     ['txn', [{ op: 'number', k: 'x', v: '1' }], 'steps[0].v is "1", not an integer'],
-  ])('steps of a %s: %j', (op, steps, words) => {
+  ])('steps of a %s: %j', (op, steps, description) => {
     const fields = op === 'txn' ? { op, k: ['x'], v: null } : {};
-    expect(refusal(line({ ...fields, steps })).message).toContain(words);
+    expect(rejection(line({ ...fields, steps })).message).toContain(description);
   });
 
   it('no JSON at all', () => {
-    expect(refusal(good, '{"c":').message).toContain('history line 2: operation is not JSON');
-    expect(refusal('[]').message).toContain('history line 1: operation is [], not an object');
+    expect(rejection(good, '{"c":').message).toContain('history line 2: operation is not JSON');
+    expect(rejection('[]').message).toContain('history line 1: operation is [], not an object');
   });
 });
 
@@ -129,7 +129,7 @@ function withTimes(fields: Readonly<Record<string, unknown>>): Readonly<Record<s
 
 describe('a client runs one operation at a time', () => {
   it('overlapping operations: both lines are named', () => {
-    const error = refusal(line({ call: 10, ret: 20 }), line({ c: 'c2' }), line({ call: 19, ret: 30 }));
+    const error = rejection(line({ call: 10, ret: 20 }), line({ c: 'c2' }), line({ call: 19, ret: 30 }));
     expect(error.message).toContain('history lines 1 and 3');
     expect(error.message).toContain('"c1"');
     expect(error.message).toContain('returned at 20, the second was called at 19');
@@ -137,7 +137,7 @@ describe('a client runs one operation at a time', () => {
   });
 
   it('overlaps are found in any line order', () => {
-    expect(refusal(line({ call: 19, ret: 30 }), line({ call: 10, ret: 20 })).details).toMatchObject({
+    expect(rejection(line({ call: 19, ret: 30 }), line({ call: 10, ret: 20 })).details).toMatchObject({
       lines: [2, 1],
     });
     expect(parseHistory([line({ call: 20, ret: 30 }), line({ call: 10, ret: 20 })].join('\n'))).toHaveLength(
@@ -147,7 +147,7 @@ describe('a client runs one operation at a time', () => {
 
   it('an operation may follow an unknown one only if that one returned', () => {
     const open = line({ ret: null, out: { st: 'unknown' } });
-    expect(refusal(open, line({ call: 99, ret: 100 })).message).toContain('never returned');
+    expect(rejection(open, line({ call: 99, ret: 100 })).message).toContain('never returned');
     const ended = line({ out: { st: 'unknown' } });
     expect(parseHistory([ended, line({ call: 2, ret: 100 })].join('\n'))).toHaveLength(2);
   });

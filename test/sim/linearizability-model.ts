@@ -183,9 +183,9 @@ export function finalStateOf(
  * A store error that real-time order exposes. Returns `undefined` if the history has no unambiguous spot for
  * it.
  */
-type Damage = (operations: readonly HistoryOperation[], prng: Prng) => HistoryOperation[] | undefined;
+type Corruption = (operations: readonly HistoryOperation[], prng: Prng) => HistoryOperation[] | undefined;
 
-export type DamageName = 'staleByOneRevision' | 'lostWrite' | 'appliedTwice' | 'swappedReads';
+export type CorruptionName = 'staleByOneRevision' | 'lostWrite' | 'appliedTwice' | 'swappedReads';
 
 /** Reads paired with the put or cas that they saw. `before` is the completed write that it overwrote. */
 function certainReads(
@@ -214,7 +214,7 @@ function replace(
   return operations.map((one) => ({ ...one, out: changes.get(one) ?? one.out }));
 }
 
-export const damages: Readonly<Record<DamageName, Damage>> = {
+export const corruptions: Readonly<Record<CorruptionName, Corruption>> = {
   /** A read returns the state just before the newest write of its key. */
   staleByOneRevision: (operations, prng) => {
     const places = certainReads(operations);

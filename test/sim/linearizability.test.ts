@@ -7,7 +7,7 @@ import {
   type LinearizabilityResult,
 } from '../../src/sim/checkers/clients/linearizability.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
-import { processorMs } from '../waiting.js';
+import { cpuTimeMs } from '../waiting.js';
 import { anyHistory, honestHistory, isLinearizable } from './linearizability-model.js';
 
 /** `w 1-4 a`: a put of a, called at 1, returned at 4; `r`: a get, `-` for absent; `d`: a delete. */
@@ -37,7 +37,7 @@ function history(...lines: readonly string[]): HistoryOperation[] {
   return lines.map(operation);
 }
 
-function judge(...lines: readonly string[]): LinearizabilityResult['result'] {
+function verify(...lines: readonly string[]): LinearizabilityResult['result'] {
   return checkLinearizability(history(...lines)).result;
 }
 
@@ -65,7 +65,7 @@ describe('histories with known verdicts', () => {
     // Herlihy and Wing 1990, §1.2, as registers: H1 and H3 are linearizable, H2 is not.
     ['H1', ['w 1-5 x', 'w 2-6 y', 'r 7-8 y', 'r 9-10 y']],
   ])('%s', (_name, lines) => {
-    expect(judge(...lines)).toBe('linearizable');
+    expect(verify(...lines)).toBe('linearizable');
     expect(isLinearizable(history(...lines))).toBe(true);
   });
 
@@ -89,11 +89,11 @@ describe('histories with known verdicts', () => {
     ['an unknown write that came and went', ['w 1-2 a', 'w 3-? b', 'r 4-5 b', 'r 6-7 a'], 'back in time'],
     ['an unknown delete, used twice', ['w 1-2 a', 'd 3-?', 'r 4-5 -', 'w 6-7 b', 'r 8-9 -'], 'no order'],
     ['split brain', ['w 1-9 a', 'w 1-9 b', 'r 10-20 a', 'r 10-12 b', 'r 13-15 a', 'r 16-18 b'], ''],
-  ])('%s', (_name, lines, words) => {
+  ])('%s', (_name, lines, description) => {
     expect(isLinearizable(history(...lines))).toBe(false);
     const found = violation(history(...lines));
     expect(found.key).toBe('x');
-    expect(found.explanation).toContain(words);
+    expect(found.explanation).toContain(description);
     expect(isLinearizable(found.smallest)).toBe(false);
   });
 
@@ -224,9 +224,9 @@ describe('many writes of unknown outcome over few values', () => {
       ...Array.from({ length: 80 }, (_, i) => read(i, prng.pick(values))),
     ];
     // What a step costs where there is nothing to compare.
-    const plainMs = processorMs(() => checkLinearizability(impossible, { stepsMax: 20_000_000 }));
+    const plainMs = cpuTimeMs(() => checkLinearizability(impossible, { stepsMax: 20_000_000 }));
     let found: unknown;
-    const spentMs = processorMs(() => {
+    const spentMs = cpuTimeMs(() => {
       found = checkLinearizability(operations, { stepsMax: 20_000_000 });
     });
     expect(found).toMatchObject({ result: 'undecided', reason: 'gave up after 20000000 steps' });

@@ -2,14 +2,14 @@
 
 import { describe, expect, it } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
-import { planOf } from '../../src/sim/plan/draw.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import type { Fault, MemberRequest } from '../../src/sim/plan/faults.js';
 import type { Knobs, MachinePlan, Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { runSimulation, type SimulationResult } from '../../src/sim/run/simulator.js';
 import { encodeMembers, type MemberRole } from '../../src/wire/commands/members.js';
-import { Bench, type Fake } from './checkers-bench.js';
+import { CheckerFixture, type Fake } from './checkers-fixture.js';
 import { planWith } from './regressions.js';
-import { errorOf } from './test-cluster-bench.js';
+import { errorOf } from './test-cluster-fixture.js';
 
 /** Without a core, the current members must converge. */
 function withoutCore(plan: Plan): Plan {
@@ -129,7 +129,7 @@ describe('the membership checker', () => {
   /** Node `a` commits the configuration entries 2 and 3. */
   const found = (second: Uint8Array, more: Partial<Fake> = {}): string[] => {
     const fake = { term: 2, terms: [1, 2, 2], committed: 3, configurations: { 2: first, 3: second } };
-    return new Bench().see('a', { ...fake, configurationIndex: 3, ...more }).ids;
+    return new CheckerFixture().see('a', { ...fake, configurationIndex: 3, ...more }).ids;
   };
 
   it('requires voter changes to use a joint configuration', () => {
@@ -147,7 +147,8 @@ describe('the membership checker', () => {
   it('requires a leader to commit an entry of its own term first', () => {
     const leader = { role: 'leader', term: 2, terms: [1, 2, 2], configurations: { 3: first } };
     const seen = (committed: number): string[] =>
-      new Bench().see('b', { term: 2 }).see('a', { ...leader, committed, configurationIndex: 3 }).ids;
+      new CheckerFixture().see('b', { term: 2 }).see('a', { ...leader, committed, configurationIndex: 3 })
+        .ids;
     expect(seen(2)).not.toContain('members');
     expect(seen(1)).toContain('members');
   });

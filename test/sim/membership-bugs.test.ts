@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { watchUnhandled } from './test-cluster-bench.js';
+import { watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

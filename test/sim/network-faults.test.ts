@@ -4,14 +4,14 @@
 import { describe, expect, it } from 'vitest';
 import type { LinkId, Network, NetworkHandler } from '../../src/base/env.js';
 import { Prng } from '../../src/base/prng.js';
-import type { NetworkFault, Way } from '../../src/sim/plan/faults.js';
+import type { NetworkFault, Route } from '../../src/sim/plan/faults.js';
 import { NetworkFaults } from '../../src/sim/run/network-faults.js';
 import {
   isolate,
   leaderWithoutClients,
-  topologyWays,
+  topologyRoutes,
   splitBySize,
-  waysBetween,
+  routesBetween,
 } from '../../src/sim/plan/topologies.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { VirtualNetwork } from '../../src/sim/world/network/network.js';
@@ -19,8 +19,8 @@ import type { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
 const calm = { latencyUsMin: 100, latencyUsMean: 1, loss: 0, duplication: 0, reordering: 0 };
-const there: Way = ['a', 'b'];
-const back: Way = ['b', 'a'];
+const there: Route = ['a', 'b'];
+const back: Route = ['b', 'a'];
 
 class Host {
   readonly process: VirtualProcess;
@@ -148,11 +148,11 @@ describe('routes', () => {
     const { scheduler, network, begin } = build();
     const worse = { loss: 0.5, duplication: 0, reordering: 0, latencyFactor: 10 };
     begin(1_000, (atMs, untilMs) => ({ kind: 'conditions', atMs, untilMs, ways: [there], ...worse }));
-    expect(network.wayOf(...there).conditions).toMatchObject({ loss: 0.5, latencyUsMin: 1_000 });
-    expect(network.wayOf(...back).conditions).toBeUndefined();
+    expect(network.routeOf(...there).conditions).toMatchObject({ loss: 0.5, latencyUsMin: 1_000 });
+    expect(network.routeOf(...back).conditions).toBeUndefined();
     expect(network.conditions.loss).toBe(0);
     runFor(scheduler, 1_000_000);
-    expect(network.wayOf(...there).conditions).toBeUndefined();
+    expect(network.routeOf(...there).conditions).toBeUndefined();
   });
 
   it('that flap alternate between cut and open, and end open', () => {
@@ -191,14 +191,14 @@ describe('routes', () => {
 
 describe('topologies', () => {
   const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
-  const openWays = (ways: readonly Way[]): string[] => {
+  const openWays = (ways: readonly Route[]): string[] => {
     const cut = new Set(ways.map(([from, to]) => `${from}>${to}`));
-    return waysBetween(nodes, nodes)
+    return routesBetween(nodes, nodes)
       .map(([from, to]) => `${from}>${to}`)
       .filter((way, i, all) => all.indexOf(way) === i && !cut.has(way));
   };
   /** The number of peers that each node can reach, ascending. */
-  const degrees = (ways: readonly Way[]): number[] => {
+  const degrees = (ways: readonly Route[]): number[] => {
     const open = openWays(ways);
     return nodes.map((name) => open.filter((way) => way.startsWith(`${name}>`)).length).sort((a, b) => a - b);
   };
@@ -206,10 +206,10 @@ describe('topologies', () => {
   it('match their names', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Prng(seed);
-      expect(degrees(topologyWays(random, 'star', nodes))).toEqual([1, 1, 1, 1, 4]);
-      expect(degrees(topologyWays(random, 'ring', nodes))).toEqual([2, 2, 2, 2, 2]);
-      expect(degrees(topologyWays(random, 'chain', nodes))).toEqual([1, 1, 2, 2, 2]);
-      expect(degrees(topologyWays(random, 'bridge', nodes))).toEqual([2, 2, 2, 2, 4]);
+      expect(degrees(topologyRoutes(random, 'star', nodes))).toEqual([1, 1, 1, 1, 4]);
+      expect(degrees(topologyRoutes(random, 'ring', nodes))).toEqual([2, 2, 2, 2, 2]);
+      expect(degrees(topologyRoutes(random, 'chain', nodes))).toEqual([1, 1, 2, 2, 2]);
+      expect(degrees(topologyRoutes(random, 'bridge', nodes))).toEqual([2, 2, 2, 2, 4]);
       expect(degrees(isolate('n2', nodes))).toEqual([0, 3, 3, 3, 3]);
       const [smallest, ...others] = degrees(splitBySize(random, nodes));
       expect(smallest === 0 ? others : [smallest, ...others]).toEqual(

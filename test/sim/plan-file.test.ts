@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { faultKinds } from '../../src/sim/plan/fault-rules.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
-import { planOf } from '../../src/sim/plan/draw.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import { regressions } from './regressions.js';
 
 /** A generated plan as plain data, for tests to modify. */
@@ -23,13 +23,13 @@ function set(data: unknown, path: string, value: unknown): void {
   else target[last] = value;
 }
 
-function refusalOf(path: string, value: unknown): string {
+function rejectionOf(path: string, value: unknown): string {
   const data = planData();
   set(data, path, value);
-  return refusalOfText(JSON.stringify(data));
+  return rejectionOfText(JSON.stringify(data));
 }
 
-function refusalOfText(text: string): string {
+function rejectionOfText(text: string): string {
   try {
     readPlan(text);
   } catch (error) {
@@ -74,21 +74,21 @@ describe('a plan is accepted', () => {
     ['operations[4].key', 'k'.repeat(4_096)],
     ['healMs', 1],
   ])('when %s is %j', (path, value) => {
-    expect(refusalOf(path, value)).toBe('none');
+    expect(rejectionOf(path, value)).toBe('none');
   });
 });
 
 describe('a plan is rejected', () => {
   it('when it is not JSON, not an object, or too long', () => {
-    expect(refusalOfText('{"seed": 1,')).toMatch(/not a plan: it is not JSON/);
-    expect(refusalOfText('[]')).toMatch(/not an object/);
-    expect(refusalOfText('null')).toMatch(/not an object/);
-    expect(refusalOfText(' '.repeat(70_000_000))).toMatch(/70000000 characters, the limit is/);
+    expect(rejectionOfText('{"seed": 1,')).toMatch(/not a plan: it is not JSON/);
+    expect(rejectionOfText('[]')).toMatch(/not an object/);
+    expect(rejectionOfText('null')).toMatch(/not an object/);
+    expect(rejectionOfText(' '.repeat(70_000_000))).toMatch(/70000000 characters, the limit is/);
   });
 
   it('when it is of another version, naming both', () => {
-    expect(refusalOf('formatVersion', 7)).toMatch(/formatVersion is 7, but this kvorum supports only 1/);
-    expect(refusalOf('formatVersion', undefined)).toMatch(/no formatVersion/);
+    expect(rejectionOf('formatVersion', 7)).toMatch(/formatVersion is 7, but this kvorum supports only 1/);
+    expect(rejectionOf('formatVersion', undefined)).toMatch(/no formatVersion/);
   });
 
   it.each([
@@ -138,8 +138,8 @@ describe('a plan is rejected', () => {
     ['knobs.sliceMs', 1e9, 'knobs.sliceMs must be a whole number from 1 to 60,000'],
     ['knobs.snapshotChunkBytes', 1, 'knobs.snapshotChunkBytes must be a whole number from 4,096'],
     ['knobs.heartbeatIntervalMs', 250, 'knobs.heartbeatIntervalMs must be at most a third of knobs.election'],
-  ])('when %s is %j', (path, value, words) => {
-    expect(refusalOf(path, value)).toContain(words);
+  ])('when %s is %j', (path, value, description) => {
+    expect(rejectionOf(path, value)).toContain(description);
   });
 
   it.each([
@@ -153,9 +153,11 @@ describe('a plan is rejected', () => {
       'steps[1].key repeats the key of an earlier step',
     ],
     [[{ op: 'add', key: 'a' }], { readsFirst: true }, 'readsFirst is true, but a step uses a set'],
-  ])('when a transaction cannot be done: %j', (steps, others, words) => {
+  ])('when a transaction cannot be done: %j', (steps, others, description) => {
     const operation = { atMs: 0, client: 0, kind: 'transaction', key: 'a', condition: 'any', valueBytes: 1 };
-    expect(refusalOf('operations', [{ ...operation, steps, ...others }])).toContain(`operations[0].${words}`);
+    expect(rejectionOf('operations', [{ ...operation, steps, ...others }])).toContain(
+      `operations[0].${description}`,
+    );
   });
 
   it('when a field of any fault is missing or of another type', () => {
@@ -167,7 +169,7 @@ describe('a plan is rejected', () => {
         fc.pre(
           !(value === undefined && ['ways', 'refuses', 'during', 'nextStarts', 'thenPower'].includes(field)),
         );
-        expect(refusalOf(`faults[${i}].${field}`, value)).toContain(`faults[${i}]`);
+        expect(rejectionOf(`faults[${i}].${field}`, value)).toContain(`faults[${i}]`);
       }),
     );
   });
@@ -175,7 +177,7 @@ describe('a plan is rejected', () => {
   it('when a fault ends before it begins, or names an unknown node or host', () => {
     const { faults: drawn, ...plan } = planOf(1, { safetyMs: 5_000, nodes: 3, families: [] });
     const refusal = (fault: object): string =>
-      refusalOfText(JSON.stringify({ ...plan, faults: [...drawn, fault] }));
+      rejectionOfText(JSON.stringify({ ...plan, faults: [...drawn, fault] }));
     const cut = { kind: 'cut', atMs: 500, untilMs: 900, ways: [['n1', 'n2']] };
     expect(refusal(cut)).toBe('none');
     expect(refusal({ ...cut, untilMs: 100 })).toContain('faults[0].untilMs is 100, before its atMs 500');
@@ -188,6 +190,6 @@ describe('a plan is rejected', () => {
       return { kind: 'damage', atMs: 500, node, downMs: 10, damage: 'wipe', position: 0 };
     };
     const text = JSON.stringify({ ...plan, faults: [wipe(0), wipe(1)] });
-    expect(refusalOfText(text)).toMatch(/corrupts 2 of 3 machines, but the cluster survives at most 1/);
+    expect(rejectionOfText(text)).toMatch(/corrupts 2 of 3 machines, but the cluster survives at most 1/);
   });
 });

@@ -1,13 +1,13 @@
 // Tests that generated plans are survivable and as varied as intended.
 
 import { describe, expect, it } from 'vitest';
-import { checkAtlas, damagedBy, damagedMax } from '../../src/sim/plan/fault-atlas.js';
+import { checkCorruptionLimits, corruptedBy, corruptedMax } from '../../src/sim/plan/corruption-limits.js';
 import { faultKinds } from '../../src/sim/plan/fault-rules.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
 import { familyNames } from '../../src/sim/plan/families.js';
-import { planOf } from '../../src/sim/plan/draw.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
-import { shapeNames } from '../../src/sim/plan/shapes.js';
+import { scenarioNames } from '../../src/sim/plan/scenarios.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
 import { stepKinds } from '../../src/sim/history/steps.js';
 import { nodeConfigOf } from '../../src/sim/world/machine/config.js';
@@ -33,7 +33,7 @@ describe('plans', () => {
   });
 
   it('use the chosen scenario, whatever the seed would pick', () => {
-    for (const shape of shapeNames) {
+    for (const shape of scenarioNames) {
       for (let seed = 1; seed <= 20; seed++) {
         const plan = planOf(seed, { shape });
         expect(plan.families[0]).toBe(shape);
@@ -90,11 +90,11 @@ describe('plans', () => {
 
   it('corrupt at most a minority, and never a single-node cluster', () => {
     for (const { machines, faults } of plans) {
-      checkAtlas(machines.length, faults);
-      expect(damagedBy(faults).length).toBeLessThanOrEqual(damagedMax(machines.length));
+      checkCorruptionLimits(machines.length, faults);
+      expect(corruptedBy(faults).length).toBeLessThanOrEqual(corruptedMax(machines.length));
     }
-    expect(share(({ faults }) => damagedBy(faults).length > 0)).toBeGreaterThan(0.1);
-    expect([1, 3, 5, 7].map(damagedMax)).toEqual([0, 1, 2, 3]);
+    expect(share(({ faults }) => corruptedBy(faults).length > 0)).toBeGreaterThan(0.1);
+    expect([1, 3, 5, 7].map(corruptedMax)).toEqual([0, 1, 2, 3]);
   });
 
   it('require convergence of a fault-free majority', () => {
@@ -104,7 +104,7 @@ describe('plans', () => {
       expect([...core.nodes, ...others].sort()).toEqual(machines.map((_, i) => i));
       expect(core.nodes.length).toBeGreaterThan(machines.length / 2);
       // A repair waits for all other members, so none may be missing.
-      if (damagedBy(faults).length > 0) expect(others).toEqual(damagedBy(faults));
+      if (corruptedBy(faults).length > 0) expect(others).toEqual(corruptedBy(faults));
     }
     expect(share(({ core }) => core !== undefined)).toBeGreaterThan(0.2);
   });
@@ -125,14 +125,16 @@ describe('the corruption limits', () => {
   });
 
   it('reject plans that no cluster could survive, with the reason', () => {
-    expect(() => checkAtlas(3, [rot(0), rot(0)])).not.toThrow();
-    expect(() => checkAtlas(3, [rot(0), rot(1)])).toThrow(
+    expect(() => checkCorruptionLimits(3, [rot(0), rot(0)])).not.toThrow();
+    expect(() => checkCorruptionLimits(3, [rot(0), rot(1)])).toThrow(
       /corrupts 2 of 3 machines, but the cluster survives at most 1/,
     );
-    expect(() => checkAtlas(1, [rot(0)])).toThrow(
+    expect(() => checkCorruptionLimits(1, [rot(0)])).toThrow(
       /corrupts 1 of 1 machines, but the cluster survives at most 0/,
     );
-    expect(() => checkAtlas(5, [wipe(0), wipe(1)])).not.toThrow();
-    expect(() => checkAtlas(5, [wipe(0), rot(1)])).toThrow(/wipes one machine and corrupts another/);
+    expect(() => checkCorruptionLimits(5, [wipe(0), wipe(1)])).not.toThrow();
+    expect(() => checkCorruptionLimits(5, [wipe(0), rot(1)])).toThrow(
+      /wipes one machine and corrupts another/,
+    );
   });
 });

@@ -1,8 +1,8 @@
 // Every plan that once found a bug, shrunk and described. Plans are stored instead of seeds, because a seed's
 // plan changes whenever the generator does.
 
-import { planOf } from '../../src/sim/plan/draw.js';
-import { theLeader, type Fault } from '../../src/sim/plan/faults.js';
+import { planOf } from '../../src/sim/plan/generate.js';
+import { leaderPlaceholder, type Fault } from '../../src/sim/plan/faults.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { briskTiming } from '../../src/sim/plan/timings.js';
 
@@ -44,8 +44,8 @@ export const regressions: readonly Regression[] = [
       ...[0, 1, 2].map((node): Fault => {
         return { kind: 'slowDisk', atMs: 900, untilMs: 7_900, node, factor: 500 };
       }),
-      { kind: 'restart', atMs: 6_200, node: theLeader.position, downMs: 200 },
-      { kind: 'restart', atMs: 7_200, node: theLeader.position, downMs: 200 },
+      { kind: 'restart', atMs: 6_200, node: leaderPlaceholder.position, downMs: 200 },
+      { kind: 'restart', atMs: 7_200, node: leaderPlaceholder.position, downMs: 200 },
     ]),
   },
   {
@@ -76,7 +76,7 @@ function damageBehindRemoval(): Plan {
 
 /** The leader's disk fills permanently, while the others have free space. */
 function leaderWithFullDisk(): Plan {
-  const { position: node } = theLeader;
+  const { position: node } = leaderPlaceholder;
   const plan = withPuts(planWith(1, [{ kind: 'fullDisk', atMs: 6_000, untilMs: 8_000, node, freeBytes: 0 }]));
   // With this seed, that node is the leader.
   return { ...plan, core: { nodes: [0, 1], others: [{ node: 2, state: 'sick' }] } };

@@ -6,9 +6,9 @@ import { Prng } from '../../src/base/prng.js';
 import { ranked } from '../../src/cli/backups/ranking.js';
 import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { saveFolderOf } from './survivors.js';
-import { torment, trouble } from './torment.js';
-import { raisedByMin, raiseOf, type Restored, WrittenLedger } from './written-ledger.js';
+import { saveDirectoryOf } from './offline-backup.js';
+import { injectFaults, injectFault } from './random-faults.js';
+import { raisedByMin, raiseOf, type Restored, WriteLedger } from './write-ledger.js';
 
 /** Set `KVORUM_SEEDS` to run more. */
 const seeds = Math.max(12, Number(process.env['KVORUM_SEEDS'] ?? 0));
@@ -17,7 +17,7 @@ const keys = ['data/a', 'data/b', 'data/c', 'data/d'];
 /** The clients of a scenario and what they observed. */
 interface Load {
   readonly c: TestCluster;
-  readonly ledger: WrittenLedger;
+  readonly ledger: WriteLedger;
   isOver: boolean;
   readonly wrong: string[];
   /** Each holder's lock handle. */
@@ -98,11 +98,11 @@ function ignoreFailure(error: unknown): undefined {
 
 /** Takes an online backup, lets the cluster run for a while, and then destroys it. */
 async function loseAll(c: TestCluster, random: Prng, operator: KvorumClient): Promise<Restored> {
-  await trouble(c, random, c.now + random.integer(500, 4_000));
+  await injectFault(c, random, c.now + random.integer(500, 4_000));
   const making = save(c, operator);
-  await torment(c, random, c.now + random.integer(200, 2_000));
+  await injectFaults(c, random, c.now + random.integer(200, 2_000));
   const { pieces, revision } = await making;
-  await trouble(c, random, c.now + random.integer(0, 2_000));
+  await injectFault(c, random, c.now + random.integer(0, 2_000));
   c.heal();
   const restored = { atMs: c.now, through: revision, isAll: true };
   await c.restore(pieces);
@@ -125,7 +125,7 @@ async function save(c: TestCluster, kv: KvorumClient): Promise<{ pieces: Uint8Ar
 
 /** All nodes are lost, but some disks survive. */
 async function rescue(c: TestCluster, random: Prng): Promise<Restored> {
-  await trouble(c, random, c.now + random.integer(500, 5_000));
+  await injectFault(c, random, c.now + random.integer(500, 5_000));
   const left = c.nodes.filter(() => random.chance(0.5));
   const survivors = left.length > 0 ? left : [random.pick(c.nodes)];
   // Anything that a survivor applied was committed. If a majority survives, one of them has every committed
@@ -135,16 +135,16 @@ async function rescue(c: TestCluster, random: Prng): Promise<Restored> {
   const restored = { atMs: c.now, through, isAll: false };
   for (const node of c.nodes) if (c.status(node).state !== 'down') c.kill(node);
   const saved = [];
-  for (const node of survivors) saved.push(await saveFolderOf(c, node));
+  for (const node of survivors) saved.push(await saveDirectoryOf(c, node));
   c.heal();
   await c.restore(ranked(saved)[0]?.[0]?.pieces ?? []);
   return restored;
 }
 
-async function story(seed: number): Promise<{ load: Load; watchers: Watcher[] }> {
+async function scenario(seed: number): Promise<{ load: Load; watchers: Watcher[] }> {
   const random = new Prng(seed);
   await using c = await testCluster({ nodes: random.pick([3, 3, 4, 5]), seed });
-  const load: Load = { c, ledger: new WrittenLedger(), isOver: false, wrong: [], held: [] };
+  const load: Load = { c, ledger: new WriteLedger(), isOver: false, wrong: [], held: [] };
   const { ledger, wrong } = load;
   const working = [
     ...['a', 'b', 'c'].map((name, i) => write(load, new Prng(10 * seed + i), name)),
@@ -166,7 +166,7 @@ async function story(seed: number): Promise<{ load: Load; watchers: Watcher[] }>
   await Promise.all(working);
   await c.waitFor(() => new Set(c.nodes.map((node) => c.status(node).stateHash)).size === 1);
   await c.waitFor(() => c.machines.every(isStored));
-  wrong.push(...ledger.judge(c));
+  wrong.push(...ledger.verify(c));
   const entries: string[] = [];
   for await (const entry of operator.range({ prefix: 'data/' })) {
     entries.push(`${entry.keyText}=${entry.text()}`);
@@ -189,7 +189,7 @@ describe('a cluster that was lost and restored', () => {
   test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     'has each saved write once, and notifies every client: seed %i',
     async (seed) => {
-      const { load, watchers } = await story(seed);
+      const { load, watchers } = await scenario(seed);
       expect(load.wrong).toEqual([]);
       expect(watchers.map(({ resyncs }) => resyncs)).toEqual([['restored new'], ['restored new']]);
       // Each result retains its whole cluster, so thousands would not fit in memory.
@@ -209,7 +209,7 @@ describe('a cluster that was lost and restored', () => {
     const { revision } = await c.client().put('a', 'acknowledged');
     for (const node of c.nodes) c.kill(node);
     const saved = [];
-    for (const node of c.nodes) saved.push(await saveFolderOf(c, node));
+    for (const node of c.nodes) saved.push(await saveDirectoryOf(c, node));
     const best = ranked(saved)[0]?.[0]?.header;
     expect(best?.revision).toBe(revision);
     expect(best?.commitIndex).toBeLessThan(best?.index ?? 0);

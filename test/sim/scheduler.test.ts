@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
-import { roll, roll32, streamOf } from '../../src/sim/world/dice.js';
+import { roll, roll32, streamOf } from '../../src/sim/world/hash-rng.js';
 import { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 

@@ -1,6 +1,6 @@
 // Runs many seeds, and reports what is needed to debug each failure.
 
-import { planOf } from '../../src/sim/plan/draw.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 
 export interface SeedsResult {

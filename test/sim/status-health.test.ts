@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { findingOf, statusLines } from '../../src/cli/commands/status.js';
-import { metrics, type MetricSource } from '../../src/server/operate/metrics.js';
+import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from './test-cluster-bench.js';
+import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { StoreOperation } from '../../src/kv/store.js';
 import { VirtualStore } from '../../src/sim/world/disk/store.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
-import { SnapshotGate } from '../../src/storage/level/snapshot-gate.js';
+import { SnapshotGate } from '../../src/storage/leveldb/snapshot-gate.js';
 import { processOn, runFor } from './world.js';
 
 const put = (key: string, byte: number): StoreOperation => ({ type: 'put', key, value: Uint8Array.of(byte) });

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { PagedRange } from '../../src/client/range.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, realTime, watchUnhandled } from './test-cluster-bench.js';
+import { errorOf, realTime, watchUnhandled } from './test-cluster-fixture.js';
 
 const unhandled = watchUnhandled();
 
@@ -53,10 +53,10 @@ describe('closing the cluster', () => {
   });
 
   test('a condition that closes the cluster ends its own waitFor immediately', async () => {
-    for (const answer of [false, Promise.resolve(false), new Promise<never>(() => undefined)]) {
+    for (const response of [false, Promise.resolve(false), new Promise<never>(() => undefined)]) {
       const c = await testCluster();
       const { now } = c;
-      const waiting = errorOf(c.waitFor(() => (void c.close(), answer)));
+      const waiting = errorOf(c.waitFor(() => (void c.close(), response)));
       expect(await Promise.race([waiting, realTime().then(realTime)])).toMatchObject({ code: 'CLOSED' });
       expect(c.now - now).toBeLessThan(1_000);
     }

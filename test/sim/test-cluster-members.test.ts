@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from './test-cluster-bench.js';
+import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { type KvorumClient, KvorumError } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { torment } from './torment.js';
+import { injectFaults } from './random-faults.js';
 
 interface Outcome {
   readonly hash: string;
@@ -36,14 +36,14 @@ async function count(
   }
 }
 
-async function story(seed: number): Promise<Outcome> {
+async function scenario(seed: number): Promise<Outcome> {
   const random = new Prng(seed);
   await using c = await testCluster({ nodes: random.pick([3, 3, 5]), seed });
   const tally = { acknowledged: 0, unknown: 0 };
   const clients = Array.from({ length: 3 }, () => c.client({ timeoutMs: random.pick([30, 100, 2_000]) }));
   const untilMs = c.now + 20_000;
   const counting = Promise.all(clients.map((kv) => count(kv, tally, c, untilMs)));
-  await torment(c, random, untilMs);
+  await injectFaults(c, random, untilMs);
   await counting;
   await c.waitFor(() => c.isReady);
   const counted = Number((await clients[0]?.get('counter', { timeoutMs: 10_000 }))?.text() ?? 0);
@@ -59,11 +59,11 @@ describe('random scenarios', () => {
   test.each(seeds)(
     'count each acknowledged increment once, and replay identically: seed %i',
     async (seed) => {
-      const outcome = await story(seed);
+      const outcome = await scenario(seed);
       outcomes.push(outcome);
       expect(outcome.counted).toBeGreaterThanOrEqual(outcome.acknowledged);
       expect(outcome.counted).toBeLessThanOrEqual(outcome.acknowledged + outcome.unknown);
-      if (seed <= 3) expect(await story(seed)).toEqual(outcome);
+      if (seed <= 3) expect(await scenario(seed)).toEqual(outcome);
     },
   );
 

@@ -7,7 +7,7 @@ import { StateMachine } from '../../src/kv/state-machine.js';
 import { Raft } from '../../src/raft/raft.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { aWhile } from '../waiting.js';
-import { errorOf, realTime, watchUnhandled } from './test-cluster-bench.js';
+import { errorOf, realTime, watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 afterEach(() => {
@@ -282,8 +282,8 @@ describe('faults', () => {
         await Promise.all(Array.from({ length: 30 }, (_, i) => kv.put(`${i}`, `${round}`)));
         for (const node of c.nodes) c[how](node);
         expect(c.leader).toBeUndefined();
-        const words = how === 'crash' ? 'loses power' : 'is killed';
-        expect(c.trace().filter((line) => line.includes(words))).toHaveLength(3 * round);
+        const description = how === 'crash' ? 'loses power' : 'is killed';
+        expect(c.trace().filter((line) => line.includes(description))).toHaveLength(3 * round);
         expect(c.status('n1')).toEqual({ id: 'n1', state: 'down', starts: round });
         await c.advance(100);
         for (const node of c.nodes) c.restart(node);
@@ -311,7 +311,7 @@ describe('faults', () => {
 });
 
 describe('the same seed and the same calls', () => {
-  async function story(seed: number, value = 'x'): Promise<{ hash: string; trace: readonly string[] }> {
+  async function scenario(seed: number, value = 'x'): Promise<{ hash: string; trace: readonly string[] }> {
     await using c = await testCluster({ seed });
     const [kv, other] = [c.client(), c.client()];
     await kv.put('a', value);
@@ -329,14 +329,14 @@ describe('the same seed and the same calls', () => {
   }
 
   test('give the same run, and different ones a different run', async () => {
-    const first = await story(4);
+    const first = await scenario(4);
     // What else the process does between two calls is not part of the run.
-    const [second, beside] = await Promise.all([story(4), story(4)]);
+    const [second, beside] = await Promise.all([scenario(4), scenario(4)]);
     expect(second).toEqual(first);
     expect(beside).toEqual(first);
     const { hash } = first;
-    expect((await story(5)).hash).not.toBe(hash);
-    expect((await story(4, 'y')).hash).not.toBe(hash);
+    expect((await scenario(5)).hash).not.toBe(hash);
+    expect((await scenario(4, 'y')).hash).not.toBe(hash);
   });
 });
 

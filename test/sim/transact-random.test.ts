@@ -12,7 +12,7 @@ import {
   testCluster,
   type TestCluster,
 } from '../../src/sim/index.js';
-import { torment } from './torment.js';
+import { injectFaults } from './random-faults.js';
 
 const keys = ['list/a', 'list/b', 'list/c'];
 
@@ -95,7 +95,7 @@ describe('transactions while nodes fail', () => {
     const working = Promise.all(
       ['a', 'b', 'c', 'd'].map((name, i) => work(c, new Prng(10 * seed + i), name, untilMs)),
     );
-    await torment(c, random, untilMs);
+    await injectFaults(c, random, untilMs);
     const history = (await working).flat();
     await c.waitFor(() => c.isReady);
     const last = await work(c, random, 'last', c.now + 100);

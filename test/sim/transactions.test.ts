@@ -28,7 +28,7 @@ function txn(
 const atOnce = [0, 100] as const;
 const found = (...operations: readonly HistoryOperation[]): string[] =>
   checkTransactions(operations).map(({ id }) => id);
-const wordsOf = (...operations: readonly HistoryOperation[]): string =>
+const messagesOf = (...operations: readonly HistoryOperation[]): string =>
   checkTransactions(operations)
     .map(({ message }) => message)
     .join('\n');
@@ -36,7 +36,7 @@ const wordsOf = (...operations: readonly HistoryOperation[]): string =>
 describe('lists', () => {
   it('G0: two transactions each wrote after the other', () => {
     const both = (x: readonly string[], y: readonly string[]): string =>
-      wordsOf(
+      messagesOf(
         txn('a', atOnce, [append('x', '1'), append('y', '1')]),
         txn('b', atOnce, [append('x', '2'), append('y', '2')]),
         txn('r', atOnce, [list('x', ...x)]),
@@ -50,25 +50,25 @@ describe('lists', () => {
 
   it('G1c: each read what the other wrote', () => {
     const a = txn('a', atOnce, [append('x', '1'), list('y', '2')]);
-    expect(wordsOf(a, txn('b', atOnce, [append('y', '2'), list('x', '1')]))).toContain('cycle, G1c');
+    expect(messagesOf(a, txn('b', atOnce, [append('y', '2'), list('x', '1')]))).toContain('cycle, G1c');
     expect(found(a, txn('b', atOnce, [append('y', '2'), list('x')]))).toEqual([]);
   });
 
   it('G-single: one saw half of another, or wrote over what it had not read', () => {
     const a = txn('a', atOnce, [append('x', '1'), append('y', '1')]);
-    const words = wordsOf(a, txn('r', atOnce, [list('x', '1'), list('y')]));
-    expect(words).toContain('cycle, G-single');
-    expect(words).toContain('read "y" without');
+    const description = messagesOf(a, txn('r', atOnce, [list('x', '1'), list('y')]));
+    expect(description).toContain('cycle, G-single');
+    expect(description).toContain('read "y" without');
     expect(found(a, txn('r', atOnce, [list('x', '1'), list('y', '1')]))).toEqual([]);
     const late = txn('b', atOnce, [list('x'), append('x', '2')]);
     const both = txn('r', atOnce, [list('x', '1', '2')]);
-    expect(wordsOf(txn('a', atOnce, [append('x', '1')]), late, both)).toContain('cycle, G-single');
+    expect(messagesOf(txn('a', atOnce, [append('x', '1')]), late, both)).toContain('cycle, G-single');
   });
 
   it('G2: two wrote what the other one had not read', () => {
     const a = txn('a', atOnce, [list('x'), append('y', '1')]);
     const last = txn('r', atOnce, [list('x', '2'), list('y', '1')]);
-    expect(wordsOf(a, txn('b', atOnce, [list('y'), append('x', '2')]), last)).toContain('cycle, G2:');
+    expect(messagesOf(a, txn('b', atOnce, [list('y'), append('x', '2')]), last)).toContain('cycle, G2:');
     expect(found(a, txn('b', atOnce, [list('y', '1'), append('x', '2')]), last)).toEqual([]);
   });
 
@@ -85,7 +85,7 @@ describe('lists', () => {
   it('reports an order that only real time contradicts', () => {
     const a = txn('a', [0, 10], [append('x', '1')]);
     const read = (call: number): string =>
-      wordsOf(a, txn('r', [call, 30], [list('x')]), txn('s', [40, 50], [list('x', '1')]));
+      messagesOf(a, txn('r', [call, 30], [list('x')]), txn('s', [40, 50], [list('x', '1')]));
     expect(read(11)).toContain('G-single-realTime');
     expect(read(10)).toBe('');
     // A write with an unknown outcome may have taken effect later.

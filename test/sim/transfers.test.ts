@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { torment } from './torment.js';
+import { injectFaults } from './random-faults.js';
 
 const { KVORUM_SEED: only, KVORUM_SEEDS: count = 3 } = process.env;
 const seeds = only === undefined ? Array.from({ length: Number(count) }, (_, i) => i + 1) : [Number(only)];
@@ -63,7 +63,7 @@ test.each(seeds)('transfers keep their total while nodes fail: seed %i', async (
   const untilMs = c.now + 6_000;
   const told = new Map<string, boolean>();
   await Promise.all([
-    torment(c, new Prng(seed), untilMs),
+    injectFaults(c, new Prng(seed), untilMs),
     ...[1, 2, 3, 4].map((id) => work(c, id, untilMs, told)),
   ]);
   await c.waitFor(() => c.isReady);

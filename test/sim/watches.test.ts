@@ -1,7 +1,7 @@
 // Tests watch liveness checks: a slow watch that makes progress gets time, and a stuck one is reported.
 
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Streams } from '../../src/server/front/streams.js';
+import { Streams } from '../../src/server/api/streams.js';
 import { WatchHub } from '../../src/server/watch/hub.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { ordinaryReplication } from '../../src/sim/plan/timings.js';

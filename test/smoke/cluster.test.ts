@@ -8,11 +8,11 @@ import {
   agreedStatus,
   connectTo,
   currentLeader,
-  endAll,
-  onEnd,
+  cleanUpAll,
+  onCleanup,
   runCommand,
-  temporaryFolder,
-  untilWhole,
+  temporaryDirectory,
+  untilAllCaughtUp,
 } from '../e2e/processes.js';
 import { until } from '../waiting.js';
 
@@ -28,21 +28,21 @@ beforeAll(async () => {
     nodes.map(({ id }) => id),
     1,
   );
-  onEnd(() => links.close());
+  onCleanup(() => links.close());
   await links.listen();
   cluster = new LocalCluster({
-    directory: temporaryFolder(),
+    directory: temporaryDirectory(),
     ports,
     logLevel: 'error',
     addressSeenBy: (from, to) => links.addressSeenBy(from, to.id),
   });
-  onEnd(() => cluster.stopAll());
+  onCleanup(() => cluster.stopAll());
   cluster.startAll();
   client = await connectTo(cluster.endpoints);
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
 });
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 async function metric(nodeId: string, name: string): Promise<number> {
   const address = cluster.nodes.find(({ id }) => id === nodeId)?.address;
@@ -63,7 +63,7 @@ test('acknowledged writes survive a killed leader, and the cluster keeps serving
   expect((await client.get('failover'))?.text()).toBe('before');
   await client.put('failover', 'after');
   cluster.start(leader);
-  await untilWhole(cluster, client);
+  await untilAllCaughtUp(cluster, client);
   expect(await client.get('failover')).toMatchObject({ version: 2 });
 });
 

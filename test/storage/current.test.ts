@@ -10,9 +10,15 @@ import {
   stagingStoreName,
   writeCurrent,
   type Current,
-} from '../../src/storage/folder/current.js';
-import { clearNote, damageOf, noteOf, readNote, writeNote } from '../../src/storage/folder/damage.js';
-import { writeJsonFile } from '../../src/storage/folder/json-file.js';
+} from '../../src/storage/data-dir/current.js';
+import {
+  clearCorruptionMarker,
+  corruptionOf,
+  corruptionMarkerOf,
+  readCorruptionMarker,
+  writeCorruptionMarker,
+} from '../../src/storage/data-dir/corruption-marker.js';
+import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { corruptLog } from '../../src/storage/wal/recovery.js';
 import { FaultDisk } from './fault-disk.js';
 
@@ -75,7 +81,8 @@ describe('current.json', () => {
   it('is rejected after any bit flip that changes its contents', () => {
     for (const write of [
       (disk: FaultDisk) => writeCurrent(disk, second),
-      (disk: FaultDisk) => writeNote(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
+      (disk: FaultDisk) =>
+        writeCorruptionMarker(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
     ]) {
       const disk = new FaultDisk(none);
       write(disk);
@@ -87,9 +94,9 @@ describe('current.json', () => {
         const bytes = flipped.bytesOf(path);
         bytes.writeUInt8(bytes.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3);
         try {
-          expect([readCurrent(flipped), readNote(flipped, second)]).toEqual([
+          expect([readCurrent(flipped), readCorruptionMarker(flipped, second)]).toEqual([
             readCurrent(disk),
-            readNote(disk, second),
+            readCorruptionMarker(disk, second),
           ]);
         } catch (error) {
           expect(error).toSatisfy(isCorrupt);
@@ -134,41 +141,46 @@ describe('the corruption marker', () => {
 
   it('applies at the next start as long as its store or log is in use', () => {
     const disk = new FaultDisk(none);
-    expect(readNote(disk, first)).toBeUndefined();
-    writeNote(disk, damage);
+    expect(readCorruptionMarker(disk, first)).toBeUndefined();
+    writeCorruptionMarker(disk, damage);
     const left = disk.afterPowerCut(new Prng(1), none);
-    expect(readNote(left, first)).toEqual(damage);
-    expect(readNote(left, second)).toBeUndefined();
-    clearNote(left);
-    clearNote(left);
-    expect(readNote(left.afterPowerCut(new Prng(2), none), first)).toBeUndefined();
+    expect(readCorruptionMarker(left, first)).toEqual(damage);
+    expect(readCorruptionMarker(left, second)).toBeUndefined();
+    clearCorruptionMarker(left);
+    clearCorruptionMarker(left);
+    expect(readCorruptionMarker(left.afterPowerCut(new Prng(2), none), first)).toBeUndefined();
   });
 
   it('records a diverged history while that log is in use, without treating it as corruption', () => {
     const disk = new FaultDisk(none);
     const details = { diverged: 'history' };
     const error = new KvorumError('DIVERGED', 'node n1 holds entry 7 as committed', { details });
-    expect(damageOf(error, second)).toBeUndefined();
-    const noted = noteOf(error, second);
+    expect(corruptionOf(error, second)).toBeUndefined();
+    const noted = corruptionMarkerOf(error, second);
     expect(noted).toEqual({ what: 'history', name: 'wal-2', message: error.message });
-    if (noted !== undefined) writeNote(disk, noted);
+    if (noted !== undefined) writeCorruptionMarker(disk, noted);
     const left = disk.afterPowerCut(new Prng(1), none);
-    expect([readNote(left, second), readNote(left, first)]).toEqual([noted, undefined]);
+    expect([readCorruptionMarker(left, second), readCorruptionMarker(left, first)]).toEqual([
+      noted,
+      undefined,
+    ]);
   });
 
   it('is produced only for errors about the store or log in use', () => {
     const log = corruptLog('wal/0000000003.wal', 5_000, 'bad frame');
-    expect(damageOf(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
-    expect(damageOf(log, second)).toBeUndefined();
-    expect(damageOf(corruptLog('wal', 0, 'no segment'), first)?.what).toBe('log');
+    expect(corruptionOf(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
+    expect(corruptionOf(log, second)).toBeUndefined();
+    expect(corruptionOf(corruptLog('wal', 0, 'no segment'), first)?.what).toBe('log');
     const store = new KvorumError('CORRUPT', 'bad block', { details: { store: 'db' } });
-    expect(damageOf(store, first)).toEqual({ what: 'store', name: 'db', message: 'bad block' });
-    expect(damageOf(store, second)).toBeUndefined();
+    expect(corruptionOf(store, first)).toEqual({ what: 'store', name: 'db', message: 'bad block' });
+    expect(corruptionOf(store, second)).toBeUndefined();
     const record = new KvorumError('CORRUPT', 'bad record', { details: { record: 'L/a' } });
-    expect(damageOf(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
+    expect(corruptionOf(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
     // A newer format is not corruption, and removing the data would destroy it.
-    expect(damageOf(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
-    expect(damageOf(new KvorumError('CORRUPT', 'an entry that nobody can read'), first)).toBeUndefined();
-    expect(damageOf(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first)).toBeUndefined();
+    expect(corruptionOf(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
+    expect(corruptionOf(new KvorumError('CORRUPT', 'an entry that nobody can read'), first)).toBeUndefined();
+    expect(
+      corruptionOf(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first),
+    ).toBeUndefined();
   });
 });

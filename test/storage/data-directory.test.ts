@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, symlinkSync }
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { syncAncestors } from '../../src/storage/folder/ancestors.js';
-import { lockDataFolder } from '../../src/storage/folder/folder-lock.js';
+import { syncAncestors } from '../../src/storage/data-dir/ancestors.js';
+import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
 
 let root: string;
 let directory: string;
@@ -22,20 +22,20 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const inUse = { code: 'IDENTITY', message: expect.stringContaining('in use by this process') as string };
 
 test('a locked directory is refused under every spelling of its path', async () => {
-  const lock = await lockDataFolder(directory);
+  const lock = await lockDataDirectory(directory);
   const spellings = [relative('.', directory), join(root, 'links', 'data'), `${directory}/`];
-  for (const path of spellings) await expect(lockDataFolder(path)).rejects.toMatchObject(inUse);
+  for (const path of spellings) await expect(lockDataDirectory(path)).rejects.toMatchObject(inUse);
   // Another real path to the same files, as a bind mount would be.
   renameSync(join(root, 'volume'), join(root, 'moved'));
-  await expect(lockDataFolder(join(root, 'moved', 'data'))).rejects.toMatchObject(inUse);
+  await expect(lockDataDirectory(join(root, 'moved', 'data'))).rejects.toMatchObject(inUse);
   renameSync(join(root, 'moved'), join(root, 'volume'));
   await lock.release();
-  for (const path of spellings) await (await lockDataFolder(path)).release();
+  for (const path of spellings) await (await lockDataDirectory(path)).release();
 });
 
 test('of two simultaneous locks one succeeds', async () => {
   const results = await Promise.allSettled(
-    [directory, join(root, 'links', 'data')].map((path) => lockDataFolder(path)),
+    [directory, join(root, 'links', 'data')].map((path) => lockDataDirectory(path)),
   );
   for (const result of results) if (result.status === 'fulfilled') await result.value.release();
   expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);

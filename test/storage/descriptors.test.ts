@@ -70,11 +70,11 @@ describe('a shortage of descriptors', () => {
     const system = new System(2);
     const descriptors = system.descriptors();
     expect(system.free).toBe(0);
-    expect(descriptors.sync('open a', () => system.open())).toBeGreaterThan(0);
-    expect(descriptors.sync('open b', () => system.open())).toBeGreaterThan(0);
+    expect(descriptors.retrySync('open a', () => system.open())).toBeGreaterThan(0);
+    expect(descriptors.retrySync('open b', () => system.open())).toBeGreaterThan(0);
     expect([system.pauses, system.shed, system.kinds]).toEqual([0, 2, ['descriptorsShort']]);
     system.free = 5;
-    descriptors.sync('open c', () => system.open());
+    descriptors.retrySync('open c', () => system.open());
     expect(system.kinds).toEqual(['descriptorsShort', 'descriptorsAgain']);
     expect(system.free).toBe(2);
   });
@@ -85,9 +85,9 @@ describe('a shortage of descriptors', () => {
     system.onPause = () => {
       if (system.pauses === 3) system.free = 1;
     };
-    expect(descriptors.sync('open a', () => system.open())).toBe(1);
+    expect(descriptors.retrySync('open a', () => system.open())).toBe(1);
     system.onPause = () => undefined;
-    expect(() => descriptors.sync('open b', () => system.open())).toThrow(
+    expect(() => descriptors.retrySync('open b', () => system.open())).toThrow(
       expect.objectContaining({
         code: 'DISK',
         message: expect.stringMatching(
@@ -101,7 +101,7 @@ describe('a shortage of descriptors', () => {
     const system = new System(0);
     const descriptors = system.descriptors();
     let tries = 0;
-    const value = await descriptors.promised('open', () => {
+    const value = await descriptors.retryAsync('open', () => {
       if (++tries === 15) system.free = 5;
       return Promise.resolve().then(() => system.open());
     });
@@ -116,7 +116,7 @@ describe('a shortage of descriptors', () => {
       tries++;
       return Promise.reject(missing('EMFILE'));
     };
-    await expect(system.descriptors().promised('write', stuck)).rejects.toThrow('EMFILE');
+    await expect(system.descriptors().retryAsync('write', stuck)).rejects.toThrow('EMFILE');
     expect(tries).toBeGreaterThan(5);
   });
 
@@ -126,15 +126,15 @@ describe('a shortage of descriptors', () => {
     const fail = (): never => {
       throw missing('EIO');
     };
-    expect(() => descriptors.sync('open', fail)).toThrow('EIO');
-    await expect(descriptors.promised('open', () => Promise.reject(missing('EIO')))).rejects.toThrow('EIO');
+    expect(() => descriptors.retrySync('open', fail)).toThrow('EIO');
+    await expect(descriptors.retryAsync('open', () => Promise.reject(missing('EIO')))).rejects.toThrow('EIO');
     expect(system.kinds).toEqual([]);
   });
 
   it('stops retrying when the disk is closed', async () => {
     const system = new System(2);
     const descriptors = system.descriptors();
-    const waiting = descriptors.promised('open', () => Promise.reject(missing('EMFILE')));
+    const waiting = descriptors.retryAsync('open', () => Promise.reject(missing('EMFILE')));
     descriptors.close();
     await expect(waiting).rejects.toThrow('EMFILE');
     expect(system.free).toBe(2);

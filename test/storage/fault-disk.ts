@@ -6,7 +6,7 @@ import type { Disk, DiskFile, Done } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 
-const unitBytes = 512;
+const sectorBytes = 512;
 
 export type Operation =
   'open' | 'createZeroed' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'syncDirectory';
@@ -55,8 +55,8 @@ export class Contents {
     const cutOff = new Set<number>();
     for (const { offset, bytes: written } of this.pending) {
       for (let at = 0; at < written.length;) {
-        const unit = Math.floor((offset + at) / unitBytes);
-        const end = Math.min(written.length, (unit + 1) * unitBytes - offset);
+        const unit = Math.floor((offset + at) / sectorBytes);
+        const end = Math.min(written.length, (unit + 1) * sectorBytes - offset);
         if (!cutOff.has(unit) && random.chance(survival))
           bytes = placed(bytes, offset + at, written.subarray(at, end));
         else cutOff.add(unit);
@@ -124,7 +124,7 @@ export class FaultDisk implements Disk {
     }
     if (known !== undefined) throw diskError('EEXIST', 'create', path);
     const contents = new Contents(Buffer.alloc(0));
-    this.rename({ directory: folderOf(path), set: [path, contents] });
+    this.rename({ directory: directoryOf(path), set: [path, contents] });
     return new FaultFile(this, path, contents);
   }
 
@@ -148,7 +148,7 @@ export class FaultDisk implements Disk {
   }
 
   listSync(directory: string): string[] {
-    const names = [...this.files.keys()].filter((path) => folderOf(path) === directory);
+    const names = [...this.files.keys()].filter((path) => directoryOf(path) === directory);
     return names.map((path) => path.slice(path.lastIndexOf('/') + 1)).sort();
   }
 
@@ -160,13 +160,13 @@ export class FaultDisk implements Disk {
     this.check('rename', to);
     const contents = this.files.get(from);
     if (contents === undefined) throw diskError('ENOENT', 'rename', from);
-    this.rename({ directory: folderOf(to), set: [to, contents], remove: from });
+    this.rename({ directory: directoryOf(to), set: [to, contents], remove: from });
   }
 
   removeSync(path: string): void {
     this.check('remove', path);
     if (!this.files.has(path)) throw diskError('ENOENT', 'remove', path);
-    this.rename({ directory: folderOf(path), remove: path });
+    this.rename({ directory: directoryOf(path), remove: path });
   }
 
   syncDirectorySync(directory: string): void {
@@ -302,7 +302,7 @@ function diskError(errno: string, action: string, path: string): KvorumError {
   return new KvorumError('DISK', `cannot ${action} ${path}: ${errno}`, { details: { path, errno } });
 }
 
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   const slash = path.lastIndexOf('/');
   return slash < 0 ? '.' : path.slice(0, slash);
 }

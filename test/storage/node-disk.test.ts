@@ -23,8 +23,8 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
-import { openDataFolder } from '../../src/storage/folder/data-folder.js';
-import { writeJsonFile } from '../../src/storage/folder/json-file.js';
+import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
+import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import type { WriteCalls } from '../../src/storage/disk/node-file.js';
 import { createWal, openWal, type Wal } from '../../src/storage/wal/wal.js';
@@ -233,7 +233,7 @@ describe('NodeDisk', () => {
         set: (delayMs: number, callback: () => void) => setTimeout(callback, delayMs),
         clear: (handle: unknown) => clearTimeout(handle as NodeJS.Timeout),
         defer: (callback: () => void) => void setImmediate(callback),
-        atTurnEnd: (callback: () => void) => void setImmediate(callback),
+        atTickEnd: (callback: () => void) => void setImmediate(callback),
       },
       segmentBytes: 65_536,
       onFailure: (error: Error) => expect.unreachable(error.message),
@@ -266,26 +266,26 @@ describe('opening a data directory', () => {
   const entropy = { bytes: (length: number) => new Uint8Array(length).fill(0xab) };
 
   it('gives an empty directory an identity and finds it again', () => {
-    const made = openDataFolder({ disk, entropy, nodeId: 'n1' });
+    const made = openDataDirectory({ disk, entropy, nodeId: 'n1' });
     expect(made).toEqual({ nodeId: 'n1', instanceId: 'ab'.repeat(16) });
     const other = { bytes: (length: number) => new Uint8Array(length) };
-    expect(openDataFolder({ disk, entropy: other, nodeId: 'n1' })).toEqual(made);
+    expect(openDataDirectory({ disk, entropy: other, nodeId: 'n1' })).toEqual(made);
     expect(disk.listSync('.')).toEqual(['identity.json']);
   });
 
   it('rejects the directory of another node', () => {
-    openDataFolder({ disk, entropy, nodeId: 'n1' });
-    const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n2' }));
+    openDataDirectory({ disk, entropy, nodeId: 'n1' });
+    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n2' }));
     expect(error.code).toBe('IDENTITY');
     expect(error.message).toContain('belongs to node n1, not n2');
   });
 
   it('lets a node outside any cluster change its id, and keeps its instance id', () => {
-    const { instanceId } = openDataFolder({ disk, entropy, nodeId: 'n1' });
+    const { instanceId } = openDataDirectory({ disk, entropy, nodeId: 'n1' });
     const other = { bytes: (length: number) => new Uint8Array(length) };
-    const renamed = openDataFolder({ disk, entropy: other, nodeId: 'n2', isFree: true });
+    const renamed = openDataDirectory({ disk, entropy: other, nodeId: 'n2', isFree: true });
     expect(renamed).toEqual({ nodeId: 'n2', instanceId });
-    expect(openDataFolder({ disk, entropy, nodeId: 'n2' })).toEqual(renamed);
+    expect(openDataDirectory({ disk, entropy, nodeId: 'n2' })).toEqual(renamed);
   });
 
   it.each([
@@ -297,7 +297,7 @@ describe('opening a data directory', () => {
     ['{"formatVersion":1,"nodeId":"n1","instanceId":"00000000000000000000000000000000"}', /checksum/],
   ])('rejects the file %s', (text, message) => {
     writeFileSync(join(root, 'identity.json'), text);
-    const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
+    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(message);
   });
@@ -307,13 +307,13 @@ describe('opening a data directory', () => {
     [{ nodeId: 'n1', instanceId: 'xyz' }, /"instanceId"/],
   ])('rejects a file that contains %j', (fields, message) => {
     writeJsonFile(disk, 'identity.json', 2, fields);
-    const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
+    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['CORRUPT', expect.stringMatching(message)]);
   });
 
   it('does not treat a directory of an older format as corrupt', () => {
     writeJsonFile(disk, 'identity.json', 1, { nodeId: 'n1', instanceId: '0'.repeat(32) });
-    const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
+    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['FORMAT', expect.stringContaining('nothing is damaged')]);
   });
 
@@ -322,12 +322,12 @@ describe('opening a data directory', () => {
       const world = new World(seed);
       const images: World[] = [];
       world.disk.onChange = () => images.push(world.afterPowerCut(world.random));
-      const made = openDataFolder({ disk: world.disk, entropy, nodeId: 'n1' });
+      const made = openDataDirectory({ disk: world.disk, entropy, nodeId: 'n1' });
       for (const image of images)
-        expect(() => openDataFolder({ disk: image.disk, entropy, nodeId: 'n1' })).not.toThrow();
+        expect(() => openDataDirectory({ disk: image.disk, entropy, nodeId: 'n1' })).not.toThrow();
       const zeros = { bytes: (length: number) => new Uint8Array(length) };
       const left = world.afterPowerCut(world.random);
-      expect(openDataFolder({ disk: left.disk, entropy: zeros, nodeId: 'n1' })).toEqual(made);
+      expect(openDataDirectory({ disk: left.disk, entropy: zeros, nodeId: 'n1' })).toEqual(made);
     }
   });
 });

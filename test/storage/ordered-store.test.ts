@@ -17,9 +17,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { OpenStore } from '../../src/kv/store.js';
-import { lockDataFolder } from '../../src/storage/folder/folder-lock.js';
-import { LevelStore, openLevelStore } from '../../src/storage/level/store.js';
-import { LevelStores } from '../../src/storage/level/stores.js';
+import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
+import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
+import { LevelStores } from '../../src/storage/leveldb/stores.js';
 import { MemoryStore } from './memory-store.js';
 import { close, describeOrderedStore, write } from './ordered-store.contract.js';
 
@@ -249,12 +249,12 @@ describe('LevelStores', () => {
 describe('the lock on a data directory', () => {
   it('rejects a second lock in this process', async () => {
     const directory = mkdtempSync(join(folder, 'lock-'));
-    const lock = await lockDataFolder(directory);
-    await expect(lockDataFolder(directory)).rejects.toThrow(
+    const lock = await lockDataDirectory(directory);
+    await expect(lockDataDirectory(directory)).rejects.toThrow(
       `the data directory ${directory} is in use by this process`,
     );
     await lock.release();
-    await (await lockDataFolder(directory)).release();
+    await (await lockDataDirectory(directory)).release();
   });
 
   it('names the process that holds it, and is gone when that process is killed', async () => {
@@ -272,14 +272,14 @@ describe('the lock on a data directory', () => {
     });
     try {
       await once(holder.stdout, 'data');
-      await expect(lockDataFolder(directory)).rejects.toSatisfy((error: unknown) => {
+      await expect(lockDataDirectory(directory)).rejects.toSatisfy((error: unknown) => {
         return KvorumError.is(error, 'IDENTITY') && error.message.includes(`process ${holder.pid}`);
       });
     } finally {
       holder.kill('SIGKILL');
       await once(holder, 'exit');
     }
-    await (await lockDataFolder(directory)).release();
+    await (await lockDataDirectory(directory)).release();
   });
 
   it('rejects a store that a process without the lock has open', async () => {

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { createWal, walExists, type OpenedWal, type WalUnit } from '../../src/storage/wal/wal.js';
 import { listSegments } from '../../src/storage/wal/segments.js';
-import { randomUnit, readState, Twin, World } from './wal-world.js';
+import { randomWrite, readState, WalModel, World } from './wal-world.js';
 
 const first: WalUnit = {
   hardState: { currentTerm: 1, votedFor: 'n1', commitIndex: 1 },
@@ -13,9 +13,9 @@ const first: WalUnit = {
 };
 
 /** One process run on one disk, with the expected log contents after each write. */
-class Life {
+class ProcessRun {
   readonly world: World;
-  readonly twins: Twin[];
+  readonly twins: WalModel[];
   /** The commit index known when each write was appended. */
   private readonly commitIndexes: number[];
   /** Writes up to this one were reported durable. */
@@ -23,14 +23,14 @@ class Life {
   commitIndex: number;
   private readonly opened: OpenedWal;
 
-  constructor(world: World, twin: Twin, commitIndex: number) {
+  constructor(world: World, model: WalModel, commitIndex: number) {
     this.world = world;
-    this.twins = [twin];
-    this.commitIndex = Math.min(commitIndex, twin.lastIndex);
+    this.twins = [model];
+    this.commitIndex = Math.min(commitIndex, model.lastIndex);
     this.commitIndexes = [this.commitIndex];
     this.opened = world.open({
       recentEntriesBytesMax: world.random.pick([0, 1_000, 1e9]),
-      appliedIndexFloor: twin.baseIndex,
+      appliedIndexFloor: model.baseIndex,
     });
   }
 
@@ -38,7 +38,7 @@ class Life {
   get appliedIndex(): number {
     return Math.min(
       this.commitIndexes[this.acknowledged] as number,
-      (this.twins[this.acknowledged] as Twin).lastIndex,
+      (this.twins[this.acknowledged] as WalModel).lastIndex,
     );
   }
 
@@ -46,19 +46,19 @@ class Life {
   act(): void {
     const { random } = this.world;
     const { wal } = this.opened;
-    const twin = (this.twins.at(-1) as Twin).copy();
-    if (random.chance(0.1) && this.appliedIndex > twin.baseIndex) {
-      const index = random.integer(twin.baseIndex + 1, this.appliedIndex);
-      twin.truncatePrefix(index);
-      this.twins.push(twin);
+    const model = (this.twins.at(-1) as WalModel).copy();
+    if (random.chance(0.1) && this.appliedIndex > model.baseIndex) {
+      const index = random.integer(model.baseIndex + 1, this.appliedIndex);
+      model.truncatePrefix(index);
+      this.twins.push(model);
       this.commitIndexes.push(this.commitIndex);
       wal.noteCommitIndex(this.commitIndex);
       wal.truncatePrefix(index);
     } else {
-      if (random.chance(0.5)) this.commitIndex = random.integer(this.commitIndex, twin.lastIndex);
+      if (random.chance(0.5)) this.commitIndex = random.integer(this.commitIndex, model.lastIndex);
       wal.noteCommitIndex(this.commitIndex);
-      const unit = randomUnit(random, twin, this.commitIndex);
-      this.twins.push(twin);
+      const unit = randomWrite(random, model, this.commitIndex);
+      this.twins.push(model);
       this.commitIndexes.push(this.commitIndex);
       const position = this.twins.length - 1;
       wal.append(unit, () => {
@@ -74,12 +74,12 @@ class Life {
    * Recovers the disk that this run left and returns the matching model state. Fails if no allowed state
    * matches.
    */
-  check(left: World): Twin {
+  check(left: World): WalModel {
     const found = readState(left, left.open({ appliedIndexFloor: this.appliedIndex }));
-    const allowed = this.twins.slice(this.acknowledged).map((twin) => twin.describe());
+    const allowed = this.twins.slice(this.acknowledged).map((model) => model.describe());
     const position = allowed.lastIndexOf(found);
     if (position < 0) expect(found).toBe(allowed[0]);
-    return this.twins[this.acknowledged + position] as Twin;
+    return this.twins[this.acknowledged + position] as WalModel;
   }
 }
 
@@ -90,25 +90,25 @@ describe('a log after a crash', () => {
     for (let seed = 1; seed <= 25; seed++) {
       let world = new World(seed);
       createWal(world.options(), first);
-      let twin = new Twin();
-      twin.apply(first);
+      let model = new WalModel();
+      model.apply(first);
       let commitIndex = 1;
       for (let generation = 0; generation < 3; generation++) {
-        const life: Life = new Life(world, twin, commitIndex);
+        const run: ProcessRun = new ProcessRun(world, model, commitIndex);
         const images0 = images;
         world.disk.onChange = () => {
           if (!world.random.chance(0.08)) return;
           const random = new Prng(world.random.uint32());
-          life.check(random.chance(0.2) ? world.copy() : world.afterPowerCut(random));
+          run.check(random.chance(0.2) ? world.copy() : world.afterPowerCut(random));
           images++;
         };
-        for (let i = world.random.integer(10, 30); i > 0; i--) life.act();
+        for (let i = world.random.integer(10, 30); i > 0; i--) run.act();
         world.disk.onChange = () => undefined;
         expect(images).toBeGreaterThan(images0);
         expect(world.failures).toEqual([]);
         const left = world.afterPowerCut(new Prng(seed * 7 + generation));
-        twin = life.check(left.copy());
-        commitIndex = life.commitIndex;
+        model = run.check(left.copy());
+        commitIndex = run.commitIndex;
         world = left;
       }
       segments = Math.max(segments, ...listSegments(world.disk, 'wal'));
@@ -118,8 +118,8 @@ describe('a log after a crash', () => {
   });
 
   it('is complete or absent after a crash during its creation', () => {
-    const twin = new Twin();
-    twin.apply(first);
+    const model = new WalModel();
+    model.apply(first);
     let whole = 0;
     let absent = 0;
     for (let seed = 1; seed <= 40; seed++) {
@@ -128,11 +128,11 @@ describe('a log after a crash', () => {
         const left = world.afterPowerCut(new Prng(world.random.uint32()));
         if (walExists(left.disk, 'wal')) {
           whole++;
-          expect(readState(left, left.open())).toBe(twin.describe());
+          expect(readState(left, left.open())).toBe(model.describe());
         } else {
           absent++;
           createWal(left.options(), first);
-          expect(readState(left, left.open())).toBe(twin.describe());
+          expect(readState(left, left.open())).toBe(model.describe());
         }
       };
       createWal(world.options(), first);
@@ -150,22 +150,22 @@ describe('a log after a crash', () => {
       let acknowledged = 0;
       const world = new World(seed);
       createWal(world.options(), first);
-      const twin = new Twin();
-      twin.apply(first);
-      const life = new Life(world, twin, 1);
+      const model = new WalModel();
+      model.apply(first);
+      const run = new ProcessRun(world, model, 1);
       let left = world.afterPowerCut(new Prng(seed));
       world.disk.onChange = () => {
         if (world.disk.log.at(-1)?.startsWith('write wal/0') !== true || !world.random.chance(0.5)) return;
         left = world.afterPowerCut(new Prng(seed));
-        acknowledged = life.acknowledged;
+        acknowledged = run.acknowledged;
       };
-      for (let i = 0; i < 6; i++) life.act();
-      life.acknowledged = acknowledged;
-      left.disk.onChange = () => void life.check(left.afterPowerCut(new Prng(left.random.uint32())));
-      const opened = left.open({ appliedIndexFloor: life.appliedIndex });
+      for (let i = 0; i < 6; i++) run.act();
+      run.acknowledged = acknowledged;
+      left.disk.onChange = () => void run.check(left.afterPowerCut(new Prng(left.random.uint32())));
+      const opened = left.open({ appliedIndexFloor: run.appliedIndex });
       if (opened.repairedTail !== undefined) repaired++;
       left.disk.onChange = () => undefined;
-      life.check(left.copy());
+      run.check(left.copy());
     }
     expect(repaired).toBeGreaterThan(10);
   });

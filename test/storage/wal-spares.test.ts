@@ -111,10 +111,10 @@ describe('recycled segments', () => {
     const { world, wal } = withSpares();
     expect(wal.logBytes).toBeLessThan(3 * segmentBytes);
     world.advance(59_000);
-    wal.noteRoom(false);
+    wal.setSpaceLow(false);
     expect(wal.spareBytes).toBe(3 * segmentBytes);
     world.advance(1_000);
-    wal.noteRoom(false);
+    wal.setSpaceLow(false);
     world.advance(0);
     expect(sparesIn(world)).toHaveLength(1);
     expect(wal.spareBytes).toBe(segmentBytes);
@@ -229,7 +229,7 @@ describe('recycled segments on a nearly full disk', () => {
     const bench = new Bench();
     bench.fill(3);
     bench.world.disk.capacityBytes = 0;
-    bench.wal.noteRoom(true);
+    bench.wal.setSpaceLow(true);
     bench.fill(1);
     expect(bench.wal.isOverQuota).toBe(true);
     bench.cut();
@@ -239,13 +239,13 @@ describe('recycled segments on a nearly full disk', () => {
 
   it('are released, and kept again once there is space', () => {
     const bench = withSpares();
-    bench.wal.noteRoom(true);
+    bench.wal.setSpaceLow(true);
     bench.world.run();
     expect(bench.spares).toEqual([]);
     bench.fill(3);
     bench.cut();
     expect(bench.spares).toEqual([]);
-    bench.wal.noteRoom(false);
+    bench.wal.setSpaceLow(false);
     bench.fill(3);
     bench.cut();
     expect(bench.spares).toHaveLength(3);

@@ -84,7 +84,7 @@ export class World {
         this.timers = this.timers.filter((timer) => timer !== handle);
       },
       defer: (callback) => this.tasks.push(callback),
-      atTurnEnd: (callback) => this.tasks.push(callback),
+      atTickEnd: (callback) => this.tasks.push(callback),
     };
     return {
       disk: this.disk,
@@ -111,7 +111,7 @@ export class World {
 }
 
 /** A simple model of a log's contents. */
-export class Twin {
+export class WalModel {
   hardState: HardState = { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   baseIndex = 0;
   entries: LogEntry[] = [];
@@ -135,12 +135,12 @@ export class Twin {
     this.baseIndex = index;
   }
 
-  copy(): Twin {
-    const twin = new Twin();
-    twin.hardState = this.hardState;
-    twin.baseIndex = this.baseIndex;
-    twin.entries = [...this.entries];
-    return twin;
+  copy(): WalModel {
+    const model = new WalModel();
+    model.hardState = this.hardState;
+    model.baseIndex = this.baseIndex;
+    model.entries = [...this.entries];
+    return model;
   }
 
   /** Describes term, vote and entries, but not the commit index. Equal descriptions mean equal states. */
@@ -211,26 +211,26 @@ function expectConsistent(recovered: RecoveredState, entries: readonly LogEntry[
 }
 
 /** Generates a random valid write and applies it to the model. */
-export function randomUnit(random: Prng, twin: Twin, commitIndex: number): WalUnit {
-  const truncates = twin.lastIndex > Math.max(commitIndex, twin.baseIndex) && random.chance(0.25);
+export function randomWrite(random: Prng, model: WalModel, commitIndex: number): WalUnit {
+  const truncates = model.lastIndex > Math.max(commitIndex, model.baseIndex) && random.chance(0.25);
   const truncateSuffix = truncates
-    ? random.integer(Math.max(commitIndex, twin.baseIndex) + 1, twin.lastIndex)
+    ? random.integer(Math.max(commitIndex, model.baseIndex) + 1, model.lastIndex)
     : undefined;
   const votes = truncates || random.chance(0.3);
-  const currentTerm = twin.hardState.currentTerm + (votes ? random.integer(truncates ? 1 : 0, 2) : 0);
+  const currentTerm = model.hardState.currentTerm + (votes ? random.integer(truncates ? 1 : 0, 2) : 0);
   const votedFor = random.pick([undefined, 'n1', 'n2', 'node-with-a-longer-name']);
-  const first = truncateSuffix ?? twin.lastIndex + 1;
+  const first = truncateSuffix ?? model.lastIndex + 1;
   const count = random.pick([0, 1, 1, 2, 3, 8]);
-  const term = Math.max(currentTerm, twin.lastTerm, 1);
+  const term = Math.max(currentTerm, model.lastTerm, 1);
   const hardState = { currentTerm: term, votedFor, commitIndex };
   const entries = Array.from({ length: count }, (_, i) => randomEntry(random, first + i, term));
-  const isBare = !votes && term === twin.hardState.currentTerm;
+  const isBare = !votes && term === model.hardState.currentTerm;
   const unit = {
     ...(isBare ? {} : { hardState }),
     ...(truncateSuffix === undefined ? {} : { truncateSuffix }),
     entries,
   };
-  twin.apply(unit);
+  model.apply(unit);
   return unit;
 }
 

@@ -4,12 +4,12 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { LogEntry } from '../../src/raft/types.js';
-import { damageOf } from '../../src/storage/folder/damage.js';
+import { corruptionOf } from '../../src/storage/data-dir/corruption-marker.js';
 import { createWal, type Wal, type WalUnit } from '../../src/storage/wal/wal.js';
 import { segmentHeaderBytes } from '../../src/storage/wal/format.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
 import { Contents } from './fault-disk.js';
-import { describeState, readAll, readState, randomUnit, Twin, World } from './wal-world.js';
+import { describeState, readAll, readState, randomWrite, WalModel, World } from './wal-world.js';
 
 const first: WalUnit = {
   hardState: { currentTerm: 1, votedFor: 'n1', commitIndex: 0 },
@@ -174,27 +174,27 @@ describe('the state after a restart', () => {
   it('matches the model over many restarts', () => {
     for (let seed = 1; seed <= 25; seed++) {
       const world = newWorld(seed);
-      const twin = new Twin();
-      twin.apply(first);
+      const model = new WalModel();
+      model.apply(first);
       let commitIndex = 1;
       for (let start = 0; start < 4; start++) {
-        const opened = world.open({ appliedIndexFloor: twin.baseIndex, recentEntriesBytesMax: seed * 100 });
-        expect(readState(world, opened)).toBe(twin.describe());
+        const opened = world.open({ appliedIndexFloor: model.baseIndex, recentEntriesBytesMax: seed * 100 });
+        expect(readState(world, opened)).toBe(model.describe());
         for (let i = 0; i < 15; i++) {
-          commitIndex = world.random.integer(commitIndex, twin.lastIndex);
+          commitIndex = world.random.integer(commitIndex, model.lastIndex);
           opened.wal.noteCommitIndex(commitIndex);
-          opened.wal.append(randomUnit(world.random, twin, commitIndex), nothing);
+          opened.wal.append(randomWrite(world.random, model, commitIndex), nothing);
           if (world.random.chance(0.5)) world.run();
         }
         world.run();
-        const from = world.random.integer(twin.baseIndex + 1, twin.lastIndex);
-        const to = world.random.integer(from, twin.lastIndex);
-        const wanted = twin.entries.slice(from - twin.baseIndex - 1, to - twin.baseIndex);
+        const from = world.random.integer(model.baseIndex + 1, model.lastIndex);
+        const to = world.random.integer(from, model.lastIndex);
+        const wanted = model.entries.slice(from - model.baseIndex - 1, to - model.baseIndex);
         const read = readAll(world, opened.wal, from, to);
         expect(describeState(0, undefined, 0, read)).toBe(describeState(0, undefined, 0, wanted));
-        if (world.random.chance(0.3) && commitIndex > twin.baseIndex) {
+        if (world.random.chance(0.3) && commitIndex > model.baseIndex) {
           opened.wal.truncatePrefix(commitIndex);
-          twin.truncatePrefix(commitIndex);
+          model.truncatePrefix(commitIndex);
         }
         let closed = false;
         opened.wal.close((error) => {
@@ -470,11 +470,11 @@ describe('identity and format', () => {
     const current = { log: 'wal', store: 'db', catchingUp: false };
     // A flipped bit must not look like a newer format, which would never be repaired.
     expect(refusal().message).toMatch(/the checksum of its header is wrong/);
-    expect(damageOf(refusal(), current)?.what).toBe('log');
+    expect(corruptionOf(refusal(), current)?.what).toBe('log');
     bytes.writeUInt32LE(0, 12);
     bytes.writeUInt32LE(crc32(bytes.subarray(0, segmentHeaderBytes)), 12);
     expect(refusal().message).toMatch(/format version 2 .* up to 1: use a newer kvorum/);
-    expect(damageOf(refusal(), current)).toBeUndefined();
+    expect(corruptionOf(refusal(), current)).toBeUndefined();
   });
 
   it('rejects creating a log over an existing one, and invalid sizes', () => {

@@ -2,9 +2,9 @@
 // rewording a message could silently disable a fault.
 
 import ts from 'typescript';
-import { place, visit, type Source } from './sources.js';
+import { locationOf, visit, type Source } from './sources.js';
 
-const folders = ['src/sim/', 'src/chaos/', 'src/cli/chaos/', 'src/cli/sim/'];
+const directories = ['src/sim/', 'src/chaos/', 'src/cli/chaos/', 'src/cli/sim/'];
 
 /** Identifiers that hold log text. */
 const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);
@@ -16,15 +16,17 @@ const comparisons = new Set([
 
 /** Finds code that searches the text of a log line or error, or compares it with a literal. */
 export function checkLogTexts(sources: readonly Source[]): string[] {
-  const complaints: string[] = [];
-  for (const source of sources.filter(({ path }) => folders.some((folder) => path.startsWith(folder)))) {
+  const violations: string[] = [];
+  for (const source of sources.filter(({ path }) =>
+    directories.some((directory) => path.startsWith(directory)),
+  )) {
     visit(source.tree, (node) => {
       const text = searchedBy(node) ?? comparedBy(node);
       if (text === undefined || !texts.has(lastNameOf(text))) return;
-      complaints.push(`${place(source, node)}: goes by ${text.getText()}: go by the kind of an event`);
+      violations.push(`${locationOf(source, node)}: goes by ${text.getText()}: go by the kind of an event`);
     });
   }
-  return complaints;
+  return violations;
 }
 
 /** The text that a call searches, as in `text.startsWith(…)` or `/…/.test(text)`. */

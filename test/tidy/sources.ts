@@ -29,15 +29,15 @@ export function visit(node: ts.Node, see: (node: ts.Node) => void): void {
   node.forEachChild((child) => visit(child, see));
 }
 
-export function place(source: Source, node: ts.Node): string {
+export function locationOf(source: Source, node: ts.Node): string {
   return `${source.path}:${source.tree.getLineAndCharacterOfPosition(node.getStart()).line + 1}`;
 }
 
 export function repositorySources(): Source[] {
-  return ['src', 'test'].flatMap((folder) =>
-    readdirSync(posix.join(root, folder), { recursive: true, encoding: 'utf8' })
+  return ['src', 'test'].flatMap((directory) =>
+    readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' })
       .filter((path) => /\.(ts|js)$/.test(path))
-      .map((path) => parse(`${folder}/${path}`, readFileSync(posix.join(root, folder, path), 'utf8'))),
+      .map((path) => parse(`${directory}/${path}`, readFileSync(posix.join(root, directory, path), 'utf8'))),
   );
 }
 

@@ -35,13 +35,13 @@ export function checkSwitches(
   open: Readonly<Record<string, string>> = {},
 ): string[] {
   const checker = program.getTypeChecker();
-  const complaints: string[] = [];
+  const violations: string[] = [];
   for (const file of program.getSourceFiles()) {
     const name = nameOf(file);
     if (name === undefined || name in open) continue;
     const complain = (node: ts.Node, words: string): void => {
       const line = file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
-      complaints.push(`${name}:${line}: ${words}`);
+      violations.push(`${name}:${line}: ${words}`);
     };
     const see = (node: ts.Node): void => {
       if (ts.isSwitchStatement(node)) checkSwitch(checker, node, complain);
@@ -51,7 +51,7 @@ export function checkSwitches(
     };
     see(file);
   }
-  return complaints;
+  return violations;
 }
 
 function checkSwitch(

@@ -6,7 +6,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projects, type Project } from './projects.js';
-import { finish, Workplace, type Outcome } from './workplace.js';
+import { finish, Workspace, type Outcome } from './workspace.js';
 
 const tools = [
   'typescript@5.9',
@@ -30,20 +30,20 @@ if (chosen.length === 0) {
   process.exit(2);
 }
 
-const workplace = new Workplace();
+const workspace = new Workspace();
 const outcomes: Outcome[] = [];
 try {
-  await workplace.install([await workplace.pack(), ...tools]);
-  await workplace.startCluster();
+  await workspace.install([await workspace.pack(), ...tools]);
+  await workspace.startCluster();
   for (const project of chosen)
-    outcomes.push(await workplace.attempt(project.name, () => runProject(project)));
+    outcomes.push(await workspace.attempt(project.name, () => runProject(project)));
 } finally {
   await finish(outcomes);
 }
 
 async function runProject(project: Project): Promise<void> {
-  const folder = join(workplace.folder, `project-${projects.indexOf(project)}`);
-  mkdirSync(folder);
-  for (const [name, text] of Object.entries(project.files)) writeFileSync(join(folder, name), text);
-  for (const command of project.commands) await workplace.run(command, folder);
+  const directory = join(workspace.folder, `project-${projects.indexOf(project)}`);
+  mkdirSync(directory);
+  for (const [name, text] of Object.entries(project.files)) writeFileSync(join(directory, name), text);
+  for (const command of project.commands) await workspace.run(command, directory);
 }

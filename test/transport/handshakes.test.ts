@@ -2,15 +2,15 @@
 
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { Handshakes } from '../../src/transport/handshakes.js';
+import { HandshakeQueue } from '../../src/transport/handshakes.js';
 
 afterEach(() => vi.unstubAllGlobals().useRealTimers());
 
 /** A silent connection never finishes its handshake, and counts until it closes. */
-function crowd(): { begun: Socket[]; handshakes: Handshakes; from: (address: string) => Socket } {
+function flood(): { begun: Socket[]; handshakes: HandshakeQueue; from: (address: string) => Socket } {
   vi.useFakeTimers();
   const begun: Socket[] = [];
-  const handshakes = new Handshakes({
+  const handshakes = new HandshakeQueue({
     begin: (socket) => void begun.push(socket),
     runningMax: 32,
     isFromMember: ({ remoteAddress }) => remoteAddress === '10.0.0.9',
@@ -19,7 +19,7 @@ function crowd(): { begun: Socket[]; handshakes: Handshakes; from: (address: str
 }
 
 test('a flood from one address does not starve other addresses', () => {
-  const { begun, handshakes, from } = crowd();
+  const { begun, handshakes, from } = flood();
   const silent: Socket[] = [];
   const come = (): void => {
     const socket = from('10.0.0.1');
@@ -49,7 +49,7 @@ test('a flood from one address does not starve other addresses', () => {
 });
 
 test('a flood from the address of a member does not starve others', () => {
-  const { begun, handshakes, from } = crowd();
+  const { begun, handshakes, from } = flood();
   for (let i = 0; i < 100; i++) handshakes.arrive(from('10.0.0.9'));
   const guests = [from('10.0.0.2'), from('10.0.0.3')];
   for (const guest of guests) handshakes.arrive(guest);
@@ -58,7 +58,7 @@ test('a flood from the address of a member does not starve others', () => {
 });
 
 test('new connections are accepted before the next handshake, but cannot delay it forever', () => {
-  const { begun, handshakes, from } = crowd();
+  const { begun, handshakes, from } = flood();
   const all: Socket[] = [];
   const due: (() => void)[] = [];
   vi.stubGlobal('setImmediate', (run: () => void) => due.push(run));

@@ -7,7 +7,7 @@ import { WebSocket, type ClientOptions } from 'ws';
 import type { LinkId, NetworkHandler, NodeId } from '../../src/base/env.js';
 import type { HttpRoutes } from '../../src/transport/http.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
-import type { TlsPolicy } from '../../src/transport/security.js';
+import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { WebSocketNetwork } from '../../src/transport/websocket-network.js';
 
 const nothing = (): void => undefined;
@@ -181,7 +181,7 @@ export async function openClient(
 }
 
 /** The status with which an upgrade is refused. */
-export function refusedUpgrade(address: string, path: string, options: ClientOptions = {}): Promise<number> {
+export function rejectedUpgrade(address: string, path: string, options: ClientOptions = {}): Promise<number> {
   const webSocket = new WebSocket(`ws://${address}${path}`, options);
   sockets.push(webSocket);
   return new Promise((resolve, reject) => {

@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type { TransportEvent } from '../../src/transport/events.js';
 import { HealthListener } from '../../src/transport/health.js';
-import { listenOn } from '../../src/transport/listening.js';
+import { listenOn } from '../../src/transport/bind.js';
 import { until } from '../waiting.js';
 import { openSocket, stopAll, type RawSocket } from './harness.js';
 

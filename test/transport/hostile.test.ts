@@ -8,7 +8,7 @@ import { aWhile, until } from '../waiting.js';
 import {
   openClient,
   openSocket,
-  refusedUpgrade,
+  rejectedUpgrade,
   startNode,
   stopAll,
   upgradeRequest,
@@ -136,9 +136,9 @@ describe('invalid bytes', () => {
 describe('an upgrade', () => {
   it('is allowed only on /raft and /client, and not from a web page', async () => {
     const node = await startNode();
-    expect(await refusedUpgrade(node.address, '/')).toBe(404);
-    expect(await refusedUpgrade(node.address, '/clientele')).toBe(404);
-    expect(await refusedUpgrade(node.address, '/client', { origin: 'http://127.0.0.1' })).toBe(403);
+    expect(await rejectedUpgrade(node.address, '/')).toBe(404);
+    expect(await rejectedUpgrade(node.address, '/clientele')).toBe(404);
+    expect(await rejectedUpgrade(node.address, '/client', { origin: 'http://127.0.0.1' })).toBe(403);
     expect(node.handler.opened).toEqual([]);
     await openClient(node.address, '/client?x=1');
     await openClient(node.address, '/raft');
@@ -155,7 +155,7 @@ describe('an upgrade', () => {
     raw.socket.pause();
     raw.socket.write(upgradeRequest('/nowhere'));
     // Once another request gets a response, the first has arrived too.
-    expect(await refusedUpgrade(node.address, '/')).toBe(404);
+    expect(await rejectedUpgrade(node.address, '/')).toBe(404);
     await node.network.stop();
     expect(node.network.strangers).toBe(0);
   });
@@ -215,7 +215,7 @@ describe('a silent connection', () => {
 
   it('is not assumed while a slow link delivers data, because the receiver sends pongs', async () => {
     const [a, b] = [await startNode({ limits }), await startNode({ limits })];
-    a.network.dial('b', await slowWayTo(b.port));
+    a.network.dial('b', await slowProxyTo(b.port));
     await until(() => a.handler.links('dialed').length === 1, 'the link');
     const [link = 0] = a.handler.links('dialed');
     const message = Buffer.alloc(1_048_576, 'm');
@@ -241,7 +241,7 @@ describe('a silent connection', () => {
 });
 
 /** A proxy to the port that forwards 64 KiB at a time, without delaying responses. */
-async function slowWayTo(port: number): Promise<string> {
+async function slowProxyTo(port: number): Promise<string> {
   const server = createServer((near) => {
     const far = connect({ host: '127.0.0.1', port });
     for (const [from, to] of [

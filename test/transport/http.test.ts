@@ -2,18 +2,18 @@
 // bounded resources.
 
 import { afterEach, describe, expect, it } from 'vitest';
-import type { HttpAnswer, HttpRequest, HttpRoutes } from '../../src/transport/http.js';
+import type { HttpResponse, HttpRequest, HttpRoutes } from '../../src/transport/http.js';
 import { until } from '../waiting.js';
 import { openSocket, startNode, stopAll, type RawSocket } from './harness.js';
 
 afterEach(stopAll);
 
-const text = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body });
+const text = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body });
 
 /** Routes that record their requests. */
 function echo(): { readonly seen: HttpRequest[]; readonly routes: HttpRoutes } {
   const seen: HttpRequest[] = [];
-  const handler = (request: HttpRequest): HttpAnswer => {
+  const handler = (request: HttpRequest): HttpResponse => {
     seen.push(request);
     return text(200, `${request.method} ${Buffer.from(request.body).toString()}`);
   };
@@ -123,9 +123,9 @@ describe('a body', () => {
   it('with an excessive Content-Length is rejected before it is sent', async () => {
     const { node, seen } = await start({ limits });
     const head = 'POST /both HTTP/1.1\r\nhost: x\r\ncontent-length: 1001\r\n\r\n';
-    const { text: answer, isClosed } = await raw(node.port, head);
+    const { text: response, isClosed } = await raw(node.port, head);
     await until(isClosed, 'the close');
-    expect(answer()).toMatch(/^HTTP\/1\.1 413 /);
+    expect(response()).toMatch(/^HTTP\/1\.1 413 /);
     expect(seen).toEqual([]);
   });
 
@@ -133,9 +133,9 @@ describe('a body', () => {
     const { node, seen } = await start({ limits });
     const head = 'POST /both HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n';
     const chunk = `1f4\r\n${'x'.repeat(500)}\r\n`;
-    const { text: answer, isClosed } = await raw(node.port, head, chunk, chunk, chunk);
+    const { text: response, isClosed } = await raw(node.port, head, chunk, chunk, chunk);
     await until(isClosed, 'the close');
-    expect(answer()).toMatch(/^HTTP\/1\.1 413 /);
+    expect(response()).toMatch(/^HTTP\/1\.1 413 /);
     expect(seen).toEqual([]);
   });
 
@@ -159,9 +159,9 @@ describe('a slow client', () => {
   ] as const) {
     it(`${what} is ended after its time`, async () => {
       const { node, seen } = await start({ limits });
-      const { isClosed, text: answer } = await raw(node.port, head);
+      const { isClosed, text: response } = await raw(node.port, head);
       await until(isClosed, 'the close');
-      expect(answer()).toMatch(/^(HTTP\/1\.1 408 |$)/);
+      expect(response()).toMatch(/^(HTTP\/1\.1 408 |$)/);
       expect(seen).toEqual([]);
     });
   }
@@ -170,14 +170,14 @@ describe('a slow client', () => {
     const { node, ask } = await start({
       limits: { ...limits, strangersMax: 2 },
     });
-    const { socket, isClosed, text: answer } = await raw(node.port);
+    const { socket, isClosed, text: response } = await raw(node.port);
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n');
     await until(() => node.network.strangers === 0, 'the place');
     expect((await ask('/read')).status).toBe(200);
     socket.resume();
     await until(isClosed, 'the close');
-    expect(answer().length).toBeLessThan(64 * 1_048_576);
+    expect(response().length).toBeLessThan(64 * 1_048_576);
   });
 });
 
@@ -185,11 +185,11 @@ describe('pipelined requests', () => {
   it('get the first response, and then their connection closes', async () => {
     const { node, seen } = await start();
     const one = 'GET /read HTTP/1.1\r\nhost: x\r\n\r\n';
-    const { isClosed, text: answer } = await raw(node.port, one.repeat(5_000));
+    const { isClosed, text: response } = await raw(node.port, one.repeat(5_000));
     await until(isClosed, 'the close');
     expect(seen).toHaveLength(1);
-    expect(answer().match(/HTTP\/1\.1 200/g)).toHaveLength(1);
-    expect(answer()).toMatch(/connection: close/i);
+    expect(response().match(/HTTP\/1\.1 200/g)).toHaveLength(1);
+    expect(response()).toMatch(/connection: close/i);
   });
 
   it('cost at most one response, even if it is not read', async () => {
@@ -204,11 +204,11 @@ describe('pipelined requests', () => {
 
   it('do not affect sequential clients', async () => {
     const { node, seen } = await start();
-    const { socket, text: answer } = await raw(node.port);
+    const { socket, text: response } = await raw(node.port);
     for (let i = 1; i <= 3; i++) {
       socket.write('GET /read HTTP/1.1\r\nhost: x\r\n\r\n');
       await until(
-        () => answer().match(/GET $/gm)?.length === i || answer().split('200 OK').length === i + 1,
+        () => response().match(/GET $/gm)?.length === i || response().split('200 OK').length === i + 1,
         'it',
       );
     }

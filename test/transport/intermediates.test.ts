@@ -3,13 +3,13 @@
 import { get } from 'node:https';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { fingerprintOf, keyFingerprintOf } from '../../src/certificates/judge.js';
+import { fingerprintOf, keyFingerprintOf } from '../../src/certificates/verify.js';
 import { connect } from '../../src/client/index.js';
-import type { TlsPolicy } from '../../src/transport/security.js';
+import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { expired } from '../certificates/helpers.js';
 import * as pki from '../certificates/pki.js';
 import { TinyServer } from '../client/tiny-server.js';
-import { patienceMs, until } from '../waiting.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import { startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
 
 afterEach(stopAll);
@@ -121,7 +121,7 @@ test('an expired intermediate is no trust anchor, for a node or a client', async
   const { pem: cert, keyPem: key } = makeNode('n2', ended);
   const server = await new TinyServer(0, { cert, key }).start();
   onTestFinished(() => server.stop());
-  const options = { endpoints: [server.endpoint], tls: { ca: pemOf(root, ended) }, timeoutMs: patienceMs };
+  const options = { endpoints: [server.endpoint], tls: { ca: pemOf(root, ended) }, timeoutMs: waitTimeoutMs };
   await expect(connect(options)).rejects.toThrow('it has expired, or its CA has');
 });
 
@@ -132,7 +132,7 @@ describe('a client whose certificate has a URI', () => {
     const named = pki.certify('db1', { by: services, extensions: [pki.altNames(pki.dns('db1.example'))] });
     const server = await new TinyServer(0, { cert: named.pem, key: named.keyPem }).start();
     onTestFinished(() => server.stop());
-    const options = { endpoints: [server.endpoint], timeoutMs: patienceMs };
+    const options = { endpoints: [server.endpoint], timeoutMs: waitTimeoutMs };
     await expect(connect({ ...options, tls })).rejects.toThrow(
       'it is for DNS:db1.example, and not for 127.0.0.1',
     );

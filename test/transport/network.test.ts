@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import { linkBacklogBytes } from '../../src/base/env.js';
-import { aWhile, patienceMs, until } from '../waiting.js';
+import { aWhile, waitTimeoutMs, until } from '../waiting.js';
 import { openClient, startNode, stopAll, type TestNode } from './harness.js';
 
 const servers: Server[] = [];
@@ -167,7 +167,7 @@ describe('a link', () => {
 describe('dialing', () => {
   it('is repeated, at once, when the link was closed by the other side', async () => {
     // A try after a failure would wait longer than this test; the first after a good link does not wait.
-    const a = await startNode({ limits: { redialMsMin: 2 * patienceMs, redialMsMax: 2 * patienceMs } });
+    const a = await startNode({ limits: { redialMsMin: 2 * waitTimeoutMs, redialMsMax: 2 * waitTimeoutMs } });
     const b = await startNode();
     const { dialed, accepted } = await pair(a, b);
     b.close(accepted, 'go away');
@@ -189,7 +189,7 @@ describe('dialing', () => {
   });
 
   it('waits between links that do not last', async () => {
-    const limits = { stableAfterMs: patienceMs, redialMsMin: 30 };
+    const limits = { stableAfterMs: waitTimeoutMs, redialMsMin: 30 };
     const [a, b] = [await startNode({ limits }), await startNode()];
     b.handler.onPeerAccepted = (link) => b.network.close(link, 'never');
     const startMs = performance.now();
@@ -202,7 +202,7 @@ describe('dialing', () => {
 
   it('reports each refused connection immediately, and connects once the node is up', async () => {
     // The dial timeout is longer than the test, so it cannot cause the report.
-    const a = await startNode({ limits: { dialTimeoutMs: 2 * patienceMs } });
+    const a = await startNode({ limits: { dialTimeoutMs: 2 * waitTimeoutMs } });
     const port = await freePort();
     a.network.dial('b', `127.0.0.1:${port}`);
     await until(() => a.handler.unreachable.length >= 3, 'more refusals');
@@ -297,7 +297,7 @@ describe('the address', () => {
   });
 
   it('is released even if a client ignores the closing handshake', async () => {
-    const a = await startNode({ limits: { stopTimeoutMs: 50, closeTimeoutMs: 2 * patienceMs } });
+    const a = await startNode({ limits: { stopTimeoutMs: 50, closeTimeoutMs: 2 * waitTimeoutMs } });
     const client = await openClient(a.address);
     client.webSocket.pause();
     await a.network.stop();

@@ -15,7 +15,7 @@ import { Prng } from '../../src/base/prng.js';
 import { Credentials, type NamedText } from '../../src/certificates/credentials.js';
 import { HealthListener } from '../../src/transport/health.js';
 import { WebSocketNetwork } from '../../src/transport/websocket-network.js';
-import { authorityOf, issued } from '../certificates/helpers.js';
+import { caOf, issued } from '../certificates/helpers.js';
 import { aWhile, until } from '../waiting.js';
 import { upgradeRequest } from './harness.js';
 
@@ -33,7 +33,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-const authority = authorityOf();
+const authority = caOf();
 const orders = issued(authority, 'user/orders');
 
 /** The accepted end of an in-memory connection. Writes to it are discarded immediately. */
@@ -132,7 +132,7 @@ function hostileBytes(random: Prng, known: readonly Buffer[]): Buffer {
   return bytes;
 }
 
-interface Door {
+interface TestListener {
   readonly port: number;
   readonly server: Server;
   /** The number of unauthenticated connections. */
@@ -141,7 +141,7 @@ interface Door {
   readonly work: () => Promise<void>;
 }
 
-async function openNode(isSecure: boolean): Promise<Door> {
+async function openNode(isSecure: boolean): Promise<TestListener> {
   const { ca, cert, key } = issued(authority, 'node/n1');
   const named = (text: string): NamedText => ({ source: 'test', text });
   const tls = {
@@ -177,18 +177,18 @@ async function openNode(isSecure: boolean): Promise<Door> {
     strangers: () => network.strangers - 1,
     work: async () => {
       const text = `${++sent}`;
-      const answer = new Promise((resolve, reject) => {
+      const response = new Promise((resolve, reject) => {
         client.once('message', (data: Buffer) => resolve(data.toString()));
         client.once('close', (code) => reject(new Error(`the client was cut off: ${code}`)));
       });
       client.send(Buffer.from(text));
-      expect(await answer).toBe(text);
+      expect(await response).toBe(text);
       client.removeAllListeners('close');
     },
   };
 }
 
-async function openHealth(): Promise<Door> {
+async function openHealth(): Promise<TestListener> {
   const options = { host: '127.0.0.1', port: 0, report: nothing, routes };
   const listener = await HealthListener.open({ ...options, limits: { ...limits, httpBodyBytesMax: 1_000 } });
   closers.push(() => listener.close());
@@ -214,7 +214,7 @@ function heapBytes(): number {
 const addressesMax = 50;
 const openMax = 400;
 
-test.each<[string, () => Promise<Door>]>([
+test.each<[string, () => Promise<TestListener>]>([
   ['without TLS', () => openNode(false)],
   ['with TLS', () => openNode(true)],
   ['for health checks', openHealth],

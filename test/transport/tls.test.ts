@@ -9,11 +9,11 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Identity } from '../../src/base/env.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
-import { validFor } from '../../src/cli/certificates/authority.js';
+import { validFor } from '../../src/cli/certificates/ca.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
-import type { TlsPolicy } from '../../src/transport/security.js';
+import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import {
-  authorityOf,
+  caOf,
   early,
   expired,
   foreign,
@@ -21,13 +21,13 @@ import {
   issued,
   type TestLeaf,
 } from '../certificates/helpers.js';
-import { patienceMs, until } from '../waiting.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
 
-const authority = authorityOf();
-const n1 = issued(authority, 'node/n1');
-const n2 = issued(authority, 'node/n2');
-const orders = issued(authority, 'user/orders');
+const ca = caOf();
+const n1 = issued(ca, 'node/n1');
+const n2 = issued(ca, 'node/n2');
+const orders = issued(ca, 'user/orders');
 const member = { ALPNProtocols: ['kvorum-raft'], at: '/raft' };
 const client = { ALPNProtocols: ['http/1.1'], at: '/client' };
 
@@ -97,7 +97,7 @@ describe('nodes with certificates', () => {
   test('skip the handshake of a connection that closed while queued', async () => {
     const node = await startNode({
       tls: policyOf(n1),
-      limits: { handshakesMax: 0, httpTimeoutMs: 2 * patienceMs },
+      limits: { handshakesMax: 0, httpTimeoutMs: 2 * waitTimeoutMs },
     });
     const socket = connectPlain({ port: node.port, host: '127.0.0.1' }).on('error', () => undefined);
     closers.push(() => socket.destroy());
@@ -133,14 +133,14 @@ describe.runIf(process.platform === 'linux')('a node with several addresses', ()
     await Promise.all(
       plain.map((socket) => new Promise((done, fail) => socket.once('connect', done).once('error', fail))),
     );
-    const answers = plain.map((socket) => come(node, { ...client, ...orders, socket }));
-    for (const { text } of await Promise.all(answers)) expect(text).toMatch(/^HTTP\/1.1 101 /);
+    const responses = plain.map((socket) => come(node, { ...client, ...orders, socket }));
+    for (const { text } of await Promise.all(responses)) expect(text).toMatch(/^HTTP\/1.1 101 /);
   });
 });
 
 describe('an inbound connection', () => {
   const weak = generateKeyPairSync('rsa', { modulusLength: 1_024 }).privateKey;
-  const stranger = authorityOf();
+  const unauthenticated = caOf();
 
   test.each<[string, ConnectionOptions & { at: string }, string]>([
     [
@@ -157,31 +157,35 @@ describe('an inbound connection', () => {
     ['a node as a client', { ...client, ...n2 }, 'clients must present a user certificate'],
     [
       'a node of another cluster',
-      { ...member, ...issued(authority, 'node/n2', { cluster: 'x' }) },
+      { ...member, ...issued(ca, 'node/n2', { cluster: 'x' }) },
       'it belongs to the cluster x',
     ],
-    ['an expired one', { ...member, ...issued(authority, 'node/n2', { during: expired }) }, 'it has expired'],
-    ['one of another authority', { ...member, ...issued(stranger, 'node/n2') }, 'its CA is not trusted here'],
+    ['an expired one', { ...member, ...issued(ca, 'node/n2', { during: expired }) }, 'it has expired'],
+    [
+      'one of another authority',
+      { ...member, ...issued(unauthenticated, 'node/n2') },
+      'its CA is not trusted here',
+    ],
     [
       'a node that is not valid yet',
-      { ...member, ...issued(authority, 'node/n2', { during: early }) },
+      { ...member, ...issued(ca, 'node/n2', { during: early }) },
       'not valid yet',
     ],
     [
       'a user that is not valid yet',
-      { ...client, ...issued(authority, 'user/orders', { during: early }) },
+      { ...client, ...issued(ca, 'user/orders', { during: early }) },
       'not valid yet',
     ],
     ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its CA is not trusted here'],
     ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its CA is not trusted here'],
     [
       'a user called localhost',
-      { ...member, ...foreignLeaf('user/n2', authority) },
+      { ...member, ...foreignLeaf('user/n2', ca) },
       'must not be usable by a server',
     ],
-    ['a weak key', { ...client, ...issued(authority, 'user/orders', { key: weak }) }, 'a key of 1024 bits'],
+    ['a weak key', { ...client, ...issued(ca, 'user/orders', { key: weak }) }, 'a key of 1024 bits'],
     ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members must use TLSv1.3, not TLSv1.2'],
-    ['a denied one', { ...client, ...issued(authority, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
+    ['a denied one', { ...client, ...issued(ca, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
     [
       'a user at the door of members',
       { ...client, ...orders, at: '/raft' },
@@ -192,12 +196,12 @@ describe('an inbound connection', () => {
       { ...member, ...n2, at: '/client' },
       'is for a client, but the TLS handshake identified a member',
     ],
-  ])('is refused, in words: %s', async (_name, options, words) => {
+  ])('is refused, in words: %s', async (_name, options, message) => {
     const node = await startNode({ tls: policyOf(n1, { denied: ['kvorum://shop/user/lost'] }) });
     const raw = await come(node, options);
     expect(raw.text).toMatch(/^HTTP\/1.1 403 /);
     await until(() => raw.closed, 'the end');
-    expect(raw.text).toMatch(words);
+    expect(raw.text).toMatch(message);
     expect(node.handler.opened).toEqual([]);
   });
 
@@ -205,7 +209,7 @@ describe('an inbound connection', () => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
     expect((await come(node, client)).text).toMatch(/^HTTP\/1.1 101 /);
     expect(await identityAt(node, 'client')).toBeUndefined();
-    const late = issued(authority, 'user/orders', { during: expired });
+    const late = issued(ca, 'user/orders', { during: expired });
     expect((await come(node, { ...client, ...late })).text).toMatch('it has expired');
   });
 
@@ -214,12 +218,12 @@ describe('an inbound connection', () => {
     expect((await come(node, member)).text).toMatch('a node of this cluster must present one');
   });
 
-  const doors = [
+  const admission = [
     ['user/orders', client],
     ['node/n2', member],
   ] as const;
 
-  test.each(doors)('may have a chain of five, and no longer one: %s', async (path, door) => {
+  test.each(admission)('may have a chain of five, and no longer one: %s', async (path, door) => {
     const root = foreign('root');
     const node = await startNode({ tls: policyOf(issued(root, 'node/n1')) });
     let [last, between] = [root, ''];
@@ -236,11 +240,11 @@ describe('an inbound connection', () => {
   });
 
   // OpenSSL's clock cannot be shifted from here, so the issuer's is.
-  test.each(doors)('may be signed by a clock that is less than an hour ahead: %s', async (path, door) => {
+  test.each(admission)('may be signed by a clock that is less than an hour ahead: %s', async (path, door) => {
     const node = await startNode({ tls: policyOf(n1) });
     const answerAt = async (aheadHours: number): Promise<string> => {
       const during = validFor(1, Date.now() + aheadHours * 3_600_000);
-      return (await come(node, { ...door, ...issued(authority, path, { during }) })).text;
+      return (await come(node, { ...door, ...issued(ca, path, { during }) })).text;
     };
     expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
     expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
@@ -261,8 +265,8 @@ describe('an inbound connection', () => {
     const node = await startNode({ tls: policyOf(n1) });
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closers.push(() => reused.mockRestore());
-    for (const [path, door] of doors) {
-      expect((await come(node, { ...door, ...issued(authority, path) })).text).toMatch(
+    for (const [path, door] of admission) {
+      expect((await come(node, { ...door, ...issued(ca, path) })).text).toMatch(
         'session resumption is not allowed',
       );
     }
@@ -305,14 +309,14 @@ describe('an inbound connection', () => {
 
   test('without TLS gets an explanation, both as a client and as a browser', async () => {
     const node = await startNode({ tls: policyOf(n1) });
-    const words = /speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key/;
-    const answer = await fetch(`http://${node.address}/status`);
-    expect([answer.status, await answer.text()]).toEqual([400, expect.stringMatching(words)]);
+    const message = /speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key/;
+    const response = await fetch(`http://${node.address}/status`);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(message)]);
     const kv = await connectClient({ endpoints: [node.address], lazy: true });
     closers.push(() => void kv.close());
     await until(async () => {
       const error: unknown = await kv.get('k', { timeoutMs: 50 }).catch((reason: unknown) => reason);
-      return words.test(String(error));
+      return message.test(String(error));
     }, 'what is wrong');
     const gone = await openSocket(node.port);
     gone.socket.end();
@@ -336,7 +340,7 @@ describe('an inbound connection', () => {
 
 describe('a dialed server', () => {
   /** A server at the address of n2 that records everything it receives. */
-  async function answer(leaf: TestLeaf, options = {}): Promise<{ address: string; heard: () => number }> {
+  async function response(leaf: TestLeaf, options = {}): Promise<{ address: string; heard: () => number }> {
     let heard = 0;
     const protocols = { ALPNProtocols: ['kvorum-raft'] };
     const server = createServer({
@@ -358,18 +362,18 @@ describe('a dialed server', () => {
   }
 
   test.each<[string, TestLeaf, object]>([
-    ['a user', issued(authority, 'user/n2'), {}],
-    ['a user called localhost', foreignLeaf('user/n2', authority), {}],
+    ['a user', issued(ca, 'user/n2'), {}],
+    ['a user called localhost', foreignLeaf('user/n2', ca), {}],
     ['a self-signed one', foreignLeaf('node/n2'), {}],
-    ['one that is not valid yet', issued(authority, 'node/n2', { during: early }), {}],
-    ['another node', issued(authority, 'node/n3'), {}],
-    ['a node of another cluster', issued(authority, 'node/n2', { cluster: 'x' }), {}],
-    ['a node of another authority', issued(authorityOf(), 'node/n2'), {}],
-    ['an expired one', issued(authority, 'node/n2', { during: expired }), {}],
+    ['one that is not valid yet', issued(ca, 'node/n2', { during: early }), {}],
+    ['another node', issued(ca, 'node/n3'), {}],
+    ['a node of another cluster', issued(ca, 'node/n2', { cluster: 'x' }), {}],
+    ['a node of another authority', issued(caOf(), 'node/n2'), {}],
+    ['an expired one', issued(ca, 'node/n2', { during: expired }), {}],
     ['one that speaks another protocol', n2, { ALPNProtocols: undefined }],
     ['one with an old protocol', n2, { maxVersion: 'TLSv1.2' }],
   ])('hears nothing of it: %s', async (_name, leaf, options) => {
-    const impostor = await answer(leaf, options);
+    const impostor = await response(leaf, options);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', impostor.address);
     await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
@@ -380,7 +384,7 @@ describe('a dialed server', () => {
   test('is still verified if the environment disables TLS verification', async () => {
     vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
     closers.push(() => vi.unstubAllEnvs());
-    const impostor = await answer(issued(authorityOf(), 'node/n2'));
+    const impostor = await response(issued(caOf(), 'node/n2'));
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', impostor.address);
     await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
@@ -403,13 +407,13 @@ describe('a dialed server', () => {
   test('is dialed with the current certificates', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
     a.network.dial('n3', '127.0.0.1:1');
-    a.network.renew(policyOf(issued(authority, 'node/renewed')));
+    a.network.renew(policyOf(issued(ca, 'node/renewed')));
     a.network.dial('n2', b.address);
     expect(await identityAt(b, 'peer')).toMatchObject({ name: 'renewed' });
   });
 
   test('gets a link if it is the expected node', async () => {
-    const right = await answer(n2);
+    const right = await response(n2);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', right.address);
     await until(() => right.heard() > 0, 'a request');
@@ -473,7 +477,7 @@ describe('a peer that is no longer trusted', () => {
 
   test.each<[string, Partial<TestLeaf>, TlsPolicy]>([
     ['a name that is denied', orders, policyOf(n1, denied)],
-    ['an authority that is gone', orders, policyOf(issued(authorityOf(), 'node/n1'))],
+    ['an authority that is gone', orders, policyOf(issued(caOf(), 'node/n1'))],
     ['no certificate where one is needed now', {}, policyOf(n1)],
   ])('gets no further response: %s', async (_name, leaf, policy) => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
@@ -498,7 +502,7 @@ describe('a peer that is no longer trusted', () => {
   });
 
   test('cannot finish a handshake that it started earlier', async () => {
-    const [old, next] = [authorityOf(), authorityOf()];
+    const [old, next] = [caOf(), caOf()];
     const own = issued(next, 'node/n1');
     const node = await startNode({ tls: policyOf({ ...own, ca: next.pem + old.pem }) });
     // A proxy holds back everything after the ClientHello.

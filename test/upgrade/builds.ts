@@ -7,15 +7,15 @@ import { pathToFileURL } from 'node:url';
 import ts from 'typescript';
 import { transformWithOxc } from 'vite';
 import type { connect } from '../../src/client/index.js';
-import { root } from '../e2e/pages.js';
-import { temporaryFolder } from '../e2e/processes.js';
+import { root } from '../e2e/doc-examples.js';
+import { temporaryDirectory } from '../e2e/processes.js';
 
 /** The commits that were released, oldest first. */
 export const releases = { protocol2: 'a046669', previous: '13795380' } as const;
 
 /** Returns the directory of the package. It uses the current `node_modules`, and its types are stripped, not checked. */
 export async function buildOf(commit: string): Promise<string> {
-  const directory = temporaryFolder();
+  const directory = temporaryDirectory();
   execFileSync('tar', ['-x'], { cwd: directory, input: archiveOf(commit) });
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   const sources = readdirSync(join(directory, 'src'), { recursive: true, encoding: 'utf8' });

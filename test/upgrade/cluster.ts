@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { startProgram, temporaryFolder, type RunningCommand } from '../e2e/processes.js';
+import { startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
 
 export class MixedCluster {
   readonly endpoints: readonly string[];
-  private readonly folder = temporaryFolder();
+  private readonly folder = temporaryDirectory();
   private readonly file = join(this.folder, 'cluster.json');
   private readonly nodes = new Map<string, RunningCommand>();
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { KvorumClient } from '../../src/client/index.js';
-import { InVain, patienceMs, until } from '../waiting.js';
+import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 
 const writerCount = 4;
 
@@ -25,7 +25,7 @@ export class Load {
 
   async start(): Promise<void> {
     const { client, prefix } = this;
-    const lease = await client.lease({ ttlMs: patienceMs });
+    const lease = await client.lease({ ttlMs: waitTimeoutMs });
     const { revision } = await client.put(`${prefix}leased`, 'alive', { lease });
     const noteFailure = (error: unknown): void => void (this.failure ??= error as Error);
     this.watch(revision).catch((error: unknown) => this.watchAbort.signal.aborted || noteFailure(error));
@@ -94,7 +94,9 @@ export class Load {
   private async waitFor(condition: () => boolean, what: string): Promise<void> {
     await until(() => {
       if (this.failure === undefined) return condition();
-      throw new InVain(`the load on ${this.prefix} failed: ${this.failure.message}`, { cause: this.failure });
+      throw new AbortWait(`the load on ${this.prefix} failed: ${this.failure.message}`, {
+        cause: this.failure,
+      });
     }, `${what} on ${this.prefix}`);
   }
 }

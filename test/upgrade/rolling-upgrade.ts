@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type { KvorumClient } from '../../src/client/index.js';
-import { root } from '../e2e/pages.js';
-import { agreedStatus, connectTo, onEnd, runUntil, untilSays } from '../e2e/processes.js';
-import { patienceMs, until } from '../waiting.js';
+import { root } from '../e2e/doc-examples.js';
+import { agreedStatus, connectTo, onCleanup, runUntil, untilPrints } from '../e2e/processes.js';
+import { waitTimeoutMs, until } from '../waiting.js';
 import { connectOf } from './builds.js';
 import { MixedCluster } from './cluster.js';
 import { Load } from './load.js';
@@ -26,8 +26,8 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   const cluster = new MixedCluster(await freePorts(3));
   const { endpoints, ids } = cluster;
   for (const id of ids) cluster.start(id, earlier);
-  const oldClient = await (await connectOf(earlier))({ endpoints, timeoutMs: patienceMs });
-  onEnd(() => oldClient.close());
+  const oldClient = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
+  onCleanup(() => oldClient.close());
   const kv = await connectTo(endpoints);
   const loads = [new Load(oldClient, 'old/'), new Load(kv, 'new/')];
   const untilServing = async (): Promise<void> => {
@@ -57,7 +57,7 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
 
   await cluster.stop('n2');
   const downgraded = cluster.start('n2', earlier);
-  await untilSays(downgraded, /format level/);
+  await untilPrints(downgraded, /format level/);
   assert.notEqual((await downgraded.result).code, 0);
   cluster.start('n2', root);
   await untilServing();

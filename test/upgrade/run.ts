@@ -1,6 +1,6 @@
 // npm run upgrade -- <commit>: runs the rolling upgrade from any earlier commit, and exits with 0 if it passes.
 
-import { endAll } from '../e2e/processes.js';
+import { cleanUpAll } from '../e2e/processes.js';
 import { buildOf } from './builds.js';
 import { rollingUpgrade } from './rolling-upgrade.js';
 
@@ -13,5 +13,5 @@ if (commit === undefined) {
 try {
   console.log(await rollingUpgrade(await buildOf(commit)));
 } finally {
-  await endAll();
+  await cleanUpAll();
 }

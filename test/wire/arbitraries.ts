@@ -1,7 +1,7 @@
 // Random frames and commands of every kind, and helpers that the tests of the wire share. Numbers favour the
 // edges at which msgpack changes its encoding.
 
-import { termMax } from '../../src/base/terms.js';
+import { termMax } from '../../src/base/term-limit.js';
 import fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
 import { KvorumError } from '../../src/base/errors.js';
@@ -11,14 +11,14 @@ import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import type { PeerFrame, PeerRaft } from '../../src/wire/peers/frames.js';
-import type { ServerFrame } from '../../src/wire/clients/answers.js';
+import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import type { WatchFrame } from '../../src/wire/clients/watches.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 
 import type { WireValue } from '../../src/wire/values.js';
-import { transactionOf } from '../kv/twin-transactions.js';
-import { memberAnswers, memberRequests } from './member-frames.js';
-import { stampOf } from './stamps.js';
+import { transactionOf } from '../kv/model-transactions.js';
+import { memberResponses, memberRequests } from './member-frames.js';
+import { tagOf } from './principals.js';
 
 export const runs = { numRuns: 300 };
 
@@ -364,7 +364,7 @@ const status: fc.Arbitrary<NodeStatus> = fc.record({
 });
 const optionalNode = fc.option(nodeId, { nil: undefined });
 
-const leaseFacts = { leaseId: positive, ttlMs: uint, remainingMs: uint, keyCount: uint };
+const leaseSummary = { leaseId: positive, ttlMs: uint, remainingMs: uint, keyCount: uint };
 
 export const serverFrameOf = {
   hello: fc.record({
@@ -448,13 +448,13 @@ export const serverFrameOf = {
   leases: fc.record({
     kind: fc.constant('leases' as const),
     requestId: uint,
-    leases: fc.array(fc.record(leaseFacts), { maxLength: 3 }),
+    leases: fc.array(fc.record(leaseSummary), { maxLength: 3 }),
     more: fc.boolean(),
   }),
   leaseKeys: fc.record({
     kind: fc.constant('leaseKeys' as const),
     requestId: uint,
-    ...leaseFacts,
+    ...leaseSummary,
     keys: fc.array(fc.record({ key }), { maxLength: 3 }),
     more: fc.boolean(),
   }),
@@ -469,7 +469,7 @@ export const serverFrameOf = {
       { maxLength: 4 },
     ),
   }),
-  ...memberAnswers({ uint, nodeId, ascii }),
+  ...memberResponses({ uint, nodeId, ascii }),
 } satisfies Arbitraries<ServerFrame>;
 
 const watchedChange = fc
@@ -529,7 +529,7 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
 
 const writing = {
   kind: fc.constant('client' as const),
-  session: stampOf(uint, positive),
+  session: tagOf(uint, positive),
   operation,
 };
 

@@ -31,10 +31,10 @@ it.each([kvLimits.leaseTtlMsMin - 1, kvLimits.leaseTtlMsMax + 1])(
 
 describe('commands by slot', () => {
   const claim = { slot: 0x0102, epochPosition: 7, epochIndex: 5_000_000_000 };
-  const stamp = { ...claim, firstIdWord: 0x00010203, secondIdWord: -2, sequence: 3, acknowledgedThrough: 2 };
+  const tag = { ...claim, firstIdWord: 0x00010203, secondIdWord: -2, sequence: 3, acknowledgedThrough: 2 };
   const unguarded: ClientCommand = {
     kind: 'client',
-    session: stamp,
+    session: tag,
     operation: { kind: 'put', key: 'a', value },
   };
   const both = [unguarded, { ...unguarded, guard: { key: 'lock', createRevision: 9 } }];
@@ -63,7 +63,7 @@ describe('commands by slot', () => {
 
   it('never have the sequence that opens a session', () => {
     const error = errorOf(() =>
-      decodeCommand(encodeCommand({ ...unguarded, session: { ...stamp, sequence: 1 } })),
+      decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })),
     );
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('by slot must be an integer 2 ..');
@@ -71,7 +71,7 @@ describe('commands by slot', () => {
 
   it('reject numbers that would not round-trip', () => {
     for (const wrong of [{ slot: 2 ** 32 }, { slot: -1 }, { epochPosition: 0.5 }, { epochIndex: 2 ** 53 }]) {
-      expect(() => encodeCommand({ ...unguarded, session: { ...stamp, ...wrong } })).toThrow(AssertionError);
+      expect(() => encodeCommand({ ...unguarded, session: { ...tag, ...wrong } })).toThrow(AssertionError);
     }
   });
 });

@@ -3,13 +3,20 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/answer-codec.js';
-import { serverFrames, type ServerFrame } from '../../src/wire/clients/answers.js';
+import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
+import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
 import { declaredKeyRecord, keyRecord } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
-import { frame, frameCodec, grown, type Frame, type FrameCodec, type Kinded } from '../../src/wire/frame.js';
+import {
+  frame,
+  frameCodec,
+  extended,
+  type Frame,
+  type FrameCodec,
+  type Kinded,
+} from '../../src/wire/frame.js';
 import { count, type Row } from '../../src/wire/fields.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
 import { encodeMessage } from '../../src/wire/messages.js';
@@ -82,7 +89,7 @@ describe('a declared frame', () => {
 
   it('sends its optional trailing fields only if they are set', () => {
     const first = { kind: 'sum' as const, count: 1 };
-    const declared = grown(frame(1, 'sum', { count }), { from: count, to: count });
+    const declared = extended(frame(1, 'sum', { count }), { from: count, to: count });
     expect(declared.encode(first)).toEqual([1, 1]);
     expect(declared.decode([1, 1])).toEqual(first);
     for (const later of [{ from: 2, to: 3 }, { from: 0, to: 0 }, { from: 2 }]) {
@@ -207,16 +214,16 @@ describe('hand-written codecs', () => {
 
 describe('fast paths', () => {
   const direct = cases
-    .filter((each) => each.declared.direct !== undefined)
+    .filter((each) => each.declared.fastPath !== undefined)
     .map((each) => ({
       ...each,
-      arbitrary: each.arbitrary.filter(each.declared.direct?.takes ?? (() => true)),
+      arbitrary: each.arbitrary.filter(each.declared.fastPath?.supports ?? (() => true)),
     }));
   const codecOf = (declared: Frame<Kinded>): FrameCodec<Kinded> => frameCodec({ [declared.kind]: declared });
   const read = (declared: Frame<Kinded>, bytes: Uint8Array): Kinded | undefined => {
     const reader = new MessageReader();
     reader.begin(bytes);
-    const found = codecOf(declared).readDirectly(reader);
+    const found = codecOf(declared).readFast(reader);
     return reader.end() ? found : undefined;
   };
 

@@ -133,11 +133,11 @@ describe('an entry', () => {
 
   it('with a command by slot needs the format level of slots', () => {
     const claim = { slot: 1, epochIndex: 2, epochPosition: 3, firstIdWord: 4, secondIdWord: 5 };
-    const stamp = { ...claim, sequence: 2, acknowledgedThrough: 0 };
+    const tag = { ...claim, sequence: 2, acknowledgedThrough: 0 };
     for (const guard of [undefined, { key: 'lock', createRevision: 1 }]) {
       const bytes = encodeCommand({
         kind: 'client',
-        session: stamp,
+        session: tag,
         operation: { kind: 'closeSession' },
         guard,
       });
@@ -148,28 +148,28 @@ describe('an entry', () => {
     }
   });
 
-  const stampAt = entryHeaderBytes + 5;
+  const tagAt = entryHeaderBytes + 5;
 
   /** An entry with one command and this principal tag. */
-  const withStamp = (command: Uint8Array, stamp: string, level: number = max): Uint8Array => {
+  const withTag = (command: Uint8Array, tag: string, level: number = max): Uint8Array => {
     const payload = Buffer.from(encodeEntryPayload(times, level, [command]));
-    payload[entryHeaderBytes + 4] = stamp.length;
-    return Buffer.concat([payload.subarray(0, stampAt), Buffer.from(stamp), payload.subarray(stampAt)]);
+    payload[entryHeaderBytes + 4] = tag.length;
+    return Buffer.concat([payload.subarray(0, tagAt), Buffer.from(tag), payload.subarray(tagAt)]);
   };
 
   it.each<[string, Uint8Array, RegExp]>([
-    ['before its level', withStamp(put, '\x01ada', 3), /a principal tag, which needs format level 4/],
-    ['around a command of the leader', withStamp(expire, '\x01ada'), /which only client commands may have/],
-    ['of another kind', withStamp(put, '\x02ada'), /its principal tag has the unknown kind 2/],
-    ['of nobody', withStamp(put, '\x01'), /its principal tag has an empty name/],
+    ['before its level', withTag(put, '\x01ada', 3), /a principal tag, which needs format level 4/],
+    ['around a command of the leader', withTag(expire, '\x01ada'), /which only client commands may have/],
+    ['of another kind', withTag(put, '\x02ada'), /its principal tag has the unknown kind 2/],
+    ['of nobody', withTag(put, '\x01'), /its principal tag has an empty name/],
     [
       'that is too long',
-      withStamp(put, `\x01${'u'.repeat(161)}`),
+      withTag(put, `\x01${'u'.repeat(161)}`),
       /its principal tag has 162 bytes, over the limit/,
     ],
   ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, words) => {
     const error = refusal(payload);
-    expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: stampAt } });
+    expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });
     expect(error?.message).toMatch(words);
     const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
     expect(inTheEnd).toMatchObject({ code: 'CORRUPT' });

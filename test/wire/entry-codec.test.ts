@@ -6,16 +6,16 @@ import { AssertionError } from '../../src/base/assert.js';
 import { kvLimits, type Command } from '../../src/kv/commands.js';
 import { formatLevels, thisSoftware } from '../../src/kv/format-level.js';
 import { packValue } from '../../src/wire/codec.js';
-import { commandBytesMax, stampBytesMax } from '../../src/wire/limits.js';
+import { commandBytesMax, principalTagBytesMax } from '../../src/wire/limits.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import {
   decodeEntryPayload,
   decodeEntryTimes,
-  decodeFormation,
+  decodeBootstrap,
   encodeEntryPayload,
-  encodeFormation,
+  encodeBootstrap,
   type EntryContent,
-  type Formation,
+  type BootstrapRecord,
 } from '../../src/wire/commands/entry-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { command, errorOf, plain, runs, uint } from './arbitraries.js';
@@ -38,11 +38,11 @@ describe('entry payloads', () => {
       fc.array(command, { maxLength: 5 }),
     );
     fc.assert(
-      fc.property(entry, ([stamp, commands]) => {
+      fc.property(entry, ([tag, commands]) => {
         fc.pre(commands.every((item) => encodeCommand(item).length < 50_000));
-        const payload = encodeEntryPayload(stamp, 1, commands.map(encodeCommand));
-        expect(plain(decode(payload))).toEqual(plain({ level: 1, times: stamp, commands }));
-        expect(decodeEntryTimes(payload)).toEqual(stamp);
+        const payload = encodeEntryPayload(tag, 1, commands.map(encodeCommand));
+        expect(plain(decode(payload))).toEqual(plain({ level: 1, times: tag, commands }));
+        expect(decodeEntryTimes(payload)).toEqual(tag);
       }),
       runs,
     );
@@ -55,7 +55,7 @@ describe('entry payloads', () => {
     const named = fc.tuple(command, principal).map(([one, name]): Command => {
       return one.kind === 'client' && name !== undefined ? { ...one, principal: name } : one;
     });
-    let stamped = 0;
+    let tagged = 0;
     fc.assert(
       fc.property(fc.array(named, { maxLength: 5 }), (commands) => {
         const encoded = commands.map(encodeCommand);
@@ -63,12 +63,12 @@ describe('entry payloads', () => {
         const principals = commands.map((one) => (one.kind === 'client' ? one.principal : undefined));
         const payload = encodeEntryPayload(times, max, encoded, principals);
         expect(plain(decode(payload))).toEqual(plain({ level: max, times, commands }));
-        if (principals.some((name) => name !== undefined)) stamped++;
+        if (principals.some((name) => name !== undefined)) tagged++;
         else expect(payload).toEqual(encodeEntryPayload(times, max, encoded));
       }),
       runs,
     );
-    expect(stamped).toBeGreaterThan(10);
+    expect(tagged).toBeGreaterThan(10);
   });
 
   it('keep the encoding of format 1', () => {
@@ -108,7 +108,7 @@ describe('entry payloads', () => {
         /a principal tag of \d+ bytes is outside/,
       );
     }
-    const less = half.subarray(stampBytesMax);
+    const less = half.subarray(principalTagBytesMax);
     expect(() => encodeEntryPayload(times, 4, [less, half], [longest, undefined])).not.toThrow();
     expect(() => encodeEntryPayload(times, 4, [less, half], [longest, 'u'])).toThrow(AssertionError);
     expect(() => encodeEntryPayload(times, 1, [new Uint8Array(commandBytesMax + 1)])).toThrow(AssertionError);
@@ -193,7 +193,7 @@ describe('entry payloads', () => {
 });
 
 describe('the bootstrap record', () => {
-  const formation: Formation = {
+  const bootstrap: BootstrapRecord = {
     clusterId: 'c'.repeat(32),
     members: ['n1', 'n2', 'n3'].map((nodeId, i) => ({
       nodeId,
@@ -202,30 +202,30 @@ describe('the bootstrap record', () => {
     })),
     formatLevel: 3,
   };
-  const [member] = formation.members;
+  const [member] = bootstrap.members;
 
   it('round trips', () => {
-    expect(decodeFormation(encodeFormation(formation))).toEqual(formation);
+    expect(decodeBootstrap(encodeBootstrap(bootstrap))).toEqual(bootstrap);
   });
 
   it('that is corrupt, empty, ambiguous or newer gives CORRUPT', () => {
-    const restored = { ...formation, earlierIds: ['c0'] };
-    expect(decodeFormation(encodeFormation(restored))).toEqual(restored);
-    const payload = encodeFormation(formation);
+    const restored = { ...bootstrap, earlierIds: ['c0'] };
+    expect(decodeBootstrap(encodeBootstrap(restored))).toEqual(restored);
+    const payload = encodeBootstrap(bootstrap);
     for (let length = 0; length < payload.length; length++) {
-      expect(errorOf(() => decodeFormation(payload.subarray(0, length)))?.code).toBe('CORRUPT');
+      expect(errorOf(() => decodeBootstrap(payload.subarray(0, length)))?.code).toBe('CORRUPT');
     }
-    const twice = encodeFormation({ ...formation, members: member === undefined ? [] : [member, member] });
-    expect(errorOf(() => decodeFormation(twice))?.message).toContain('n1 is listed twice');
-    const none = encodeFormation({ ...formation, members: [] });
-    expect(errorOf(() => decodeFormation(none))?.message).toContain('no members');
-    const newer = errorOf(() => decodeFormation(packValue([4, 'c1', [], 1])));
+    const twice = encodeBootstrap({ ...bootstrap, members: member === undefined ? [] : [member, member] });
+    expect(errorOf(() => decodeBootstrap(twice))?.message).toContain('n1 is listed twice');
+    const none = encodeBootstrap({ ...bootstrap, members: [] });
+    expect(errorOf(() => decodeBootstrap(none))?.message).toContain('no members');
+    const newer = errorOf(() => decodeBootstrap(packValue([4, 'c1', [], 1])));
     expect(newer).toMatchObject({ code: 'CORRUPT' });
     expect(newer?.message).toContain('upgrade this node');
-    const level = errorOf(() => decodeFormation(encodeFormation({ ...formation, formatLevel: 0 })));
+    const level = errorOf(() => decodeBootstrap(encodeBootstrap({ ...bootstrap, formatLevel: 0 })));
     expect(level?.message).toContain('formatLevel');
-    expect(errorOf(() => decodeFormation(packValue(['x'])))?.code).toBe('CORRUPT');
-    expect(errorOf(() => decodeFormation(packValue([2, 'c1', [1, 2], 1])))?.code).toBe('CORRUPT');
-    expect(errorOf(() => decodeFormation(new Uint8Array(70_000)))?.code).toBe('CORRUPT');
+    expect(errorOf(() => decodeBootstrap(packValue(['x'])))?.code).toBe('CORRUPT');
+    expect(errorOf(() => decodeBootstrap(packValue([2, 'c1', [1, 2], 1])))?.code).toBe('CORRUPT');
+    expect(errorOf(() => decodeBootstrap(new Uint8Array(70_000)))?.code).toBe('CORRUPT');
   });
 });

@@ -17,12 +17,12 @@ import { decodePeerFrames, encodePeerFrames, encodePeerMessages } from '../../sr
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
-import type { ServerFrame } from '../../src/wire/clients/answers.js';
+import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import {
   decodeServerFrames,
   encodeServerFrames,
   encodeServerMessages,
-} from '../../src/wire/clients/answer-codec.js';
+} from '../../src/wire/clients/response-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { iterations } from '../iterations.js';
 import {

@@ -9,8 +9,8 @@ import { packValue, unpackArray } from '../../src/wire/codec.js';
 import type { WireValue } from '../../src/wire/values.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
-import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/answer-codec.js';
-import { processorMs } from '../waiting.js';
+import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
+import { cpuTimeMs } from '../waiting.js';
 import { agreedProtocol, ownVersions, type ProtocolRange } from '../../src/wire/versions.js';
 import { iterations } from '../iterations.js';
 import { clientFrame, errorOf, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
@@ -173,7 +173,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     const wide = Uint8Array.from([0xdd, 0, 3, 0x0d, 0x40, ...new Array<number>(200_000).fill(0x90)]);
     const lie = Uint8Array.from([0xdd, 0x7f, 0xff, 0xff, 0xff, 0x90]);
     const heapBefore = process.memoryUsage().heapUsed;
-    const spentMs = processorMs(() => {
+    const spentMs = cpuTimeMs(() => {
       for (const bytes of [filled(0x91), filled(0x9f), filled(0xdd), filled(0xc6), rows, wide, lie]) {
         for (let i = 0; i < 20; i++) expect(errorOf(() => protocol.decode(bytes))?.code).toBe('PROTOCOL');
       }

@@ -41,7 +41,7 @@ export const memberRequests = ({
   }),
 });
 
-export const memberAnswers = ({ uint, nodeId, ascii }: Parts) => ({
+export const memberResponses = ({ uint, nodeId, ascii }: Parts) => ({
   members: fc.record({
     kind: fc.constant('members' as const),
     requestId: uint,

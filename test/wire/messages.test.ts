@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { serverFrames, type ServerFrame } from '../../src/wire/clients/answers.js';
+import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
 import { packMessage } from '../../src/wire/codec.js';
 import { frameCodec } from '../../src/wire/frame.js';
 import { wireLimits } from '../../src/wire/limits.js';

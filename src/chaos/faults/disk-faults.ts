@@ -14,7 +14,7 @@ import {
 } from '../../storage/disk/sync-notes.js';
 
 /** A node's data directory, and the directory of its sync notes. */
-export interface NodeFolders {
+export interface NodeDirectories {
   readonly dataDirectory: string;
   readonly chaosFolder: string;
 }
@@ -35,31 +35,31 @@ interface NotedSegment {
 const headerBytes = 4_096;
 const sectorBytes = 512;
 /** A write in flight at the crash may have reached this far beyond the recorded offset. */
-const beginningWriteBytes = 16_384;
+const inFlightWriteBytes = 16_384;
 
 /**
  * Zeroes or garbles all or part of the data that the killed node had not synced. Returns a description, or
  * `undefined` if the node has no log yet.
  */
-export function tearTail(folders: NodeFolders, dice: Prng): string | undefined {
-  const newest = notedSegments(folders)[0];
+export function tearTail(directories: NodeDirectories, prng: Prng): string | undefined {
+  const newest = notedSegments(directories)[0];
   if (newest === undefined) return undefined;
   const file = openSync(newest.fullPath, 'r+');
   try {
     const from = newest.syncedBytes;
-    const most = newest.writtenBytes + dice.integer(0, beginningWriteBytes);
+    const most = newest.writtenBytes + prng.integer(0, inFlightWriteBytes);
     const to = Math.min(most, fstatSync(file).size);
     if (to <= from) return undefined;
-    const mode = dice.pick(['lost', 'partly lost', 'partly garbage', 'garbage'] as const);
+    const mode = prng.pick(['lost', 'partly lost', 'partly garbage', 'garbage'] as const);
     const bytes = Buffer.alloc(to - from);
     readSync(file, bytes, 0, bytes.length, from);
     for (let at = 0; at < bytes.length;) {
       // Work in disk sectors, but keep the synced part of the first one.
       const end = Math.min(bytes.length, at + sectorBytes - ((from + at) % sectorBytes));
       const whole = mode === 'lost' || mode === 'garbage';
-      if (whole || dice.chance(0.5)) {
+      if (whole || prng.chance(0.5)) {
         if (mode.includes('lost')) bytes.fill(0, at, end);
-        else bytes.set(dice.bytes(end - at), at);
+        else bytes.set(prng.bytes(end - at), at);
       }
       at = end;
     }
@@ -75,43 +75,43 @@ export function tearTail(folders: NodeFolders, dice: Prng): string | undefined {
  * Flips a bit in the synced part of a segment, or truncates the file before its synced end. Returns a
  * description, or `undefined` if the log is too short for detectable corruption.
  */
-export function damageLog(folders: NodeFolders, dice: Prng): string | undefined {
-  const segments = notedSegments(folders).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
+export function corruptLog(directories: NodeDirectories, prng: Prng): string | undefined {
+  const segments = notedSegments(directories).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
   if (segments.length === 0) return undefined;
-  const segment = dice.pick(segments);
+  const segment = prng.pick(segments);
   // Stay in the first half: recovery distinguishes corruption from the end of the log by a valid batch after
   // it.
-  const at = dice.integer(headerBytes, headerBytes + Math.floor((segment.syncedBytes - headerBytes) / 2));
+  const at = prng.integer(headerBytes, headerBytes + Math.floor((segment.syncedBytes - headerBytes) / 2));
   const synced = `synced up to ${segment.syncedBytes}`;
-  if (dice.chance(0.3)) {
+  if (prng.chance(0.3)) {
     truncateSync(segment.fullPath, at);
     return `${segment.path}: cut off at ${at}, ${synced}`;
   }
-  return `${segment.path}: ${flipBit(segment.fullPath, at, dice)}, ${synced}`;
+  return `${segment.path}: ${flipBit(segment.fullPath, at, prng)}, ${synced}`;
 }
 
 /**
  * Flips a bit in a LevelDB table. Returns a description, or `undefined` if there is no table. The node
  * detects it only if it reads that block.
  */
-export function rotStore({ dataDirectory }: NodeFolders, dice: Prng): string | undefined {
-  const store = inUse(dataDirectory).store;
-  const folder = join(dataDirectory, store);
-  const names = existsSync(folder) ? readdirSync(folder, { encoding: 'utf8', recursive: true }) : [];
+export function corruptTable({ dataDirectory }: NodeDirectories, prng: Prng): string | undefined {
+  const store = currentDirectories(dataDirectory).store;
+  const directory = join(dataDirectory, store);
+  const names = existsSync(directory) ? readdirSync(directory, { encoding: 'utf8', recursive: true }) : [];
   const tables = names.filter((name) => /\.(ldb|sst)$/.test(name)).map((name) => `${store}/${name}`);
   if (tables.length === 0) return undefined;
-  const path = dice.pick(tables.sort());
+  const path = prng.pick(tables.sort());
   const fullPath = join(dataDirectory, path);
   const size = statSync(fullPath).size;
-  return size === 0 ? undefined : `${path}: ${flipBit(fullPath, dice.integer(0, size - 1), dice)}`;
+  return size === 0 ? undefined : `${path}: ${flipBit(fullPath, prng.integer(0, size - 1), prng)}`;
 }
 
-function flipBit(path: string, at: number, dice: Prng): string {
+function flipBit(path: string, at: number, prng: Prng): string {
   const file = openSync(path, 'r+');
   try {
     const byte = Buffer.alloc(1);
     readSync(file, byte, 0, 1, at);
-    const bit = dice.integer(0, 7);
+    const bit = prng.integer(0, 7);
     byte[0] = (byte[0] ?? 0) ^ (1 << bit);
     writeSync(file, byte, 0, 1, at);
     return `bit ${bit} of byte ${at} flipped`;
@@ -121,12 +121,12 @@ function flipBit(path: string, at: number, dice: Prng): string {
 }
 
 /** Turns the simulated full disk on or off. It affects the node's log and new files. */
-export function setDiskFull({ chaosFolder }: NodeFolders, full: boolean): void {
+export function setDiskFull({ chaosFolder }: NodeDirectories, full: boolean): void {
   setMarker(join(chaosFolder, fullDiskMarker), full);
 }
 
 /** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
-export function holdSyncs({ chaosFolder }: NodeFolders, hold: boolean): void {
+export function holdSyncs({ chaosFolder }: NodeDirectories, hold: boolean): void {
   setMarker(join(chaosFolder, heldSyncsMarker), hold);
 }
 
@@ -136,9 +136,9 @@ function setMarker(path: string, present: boolean): void {
 }
 
 /** The non-empty segments, most recently written first. */
-function notedSegments({ dataDirectory, chaosFolder }: NodeFolders): NotedSegment[] {
+function notedSegments({ dataDirectory, chaosFolder }: NodeDirectories): NotedSegment[] {
   const found: NotedSegment[] = [];
-  const { log } = inUse(dataDirectory);
+  const { log } = currentDirectories(dataDirectory);
   if (!existsSync(join(dataDirectory, log))) return found;
   for (const name of readdirSync(join(dataDirectory, log))) {
     const path = `${log}/${name}`;
@@ -156,10 +156,10 @@ function notedSegments({ dataDirectory, chaosFolder }: NodeFolders): NotedSegmen
 }
 
 /**
- * The log and store directories in use, as `storage/folder/current.ts` records them. Any others await
+ * The log and store directories in use, as `storage/data-dir/current.ts` records them. Any others await
  * deletion and are never read.
  */
-function inUse(dataDirectory: string): { readonly log: string; readonly store: string } {
+function currentDirectories(dataDirectory: string): { readonly log: string; readonly store: string } {
   const path = join(dataDirectory, 'current.json');
   if (!existsSync(path)) return { log: 'wal', store: 'db' };
   const { log, store } = JSON.parse(readFileSync(path, 'utf8')) as { log?: unknown; store?: unknown };

@@ -7,9 +7,9 @@ import { assertNever } from '../../base/assert.js';
 import { Prng } from '../../base/prng.js';
 import { pause, type RunClock } from '../clock.js';
 import type { ChaosNode, NodeControl } from '../control.js';
-import { damageLog, holdSyncs, rotStore, setDiskFull, tearTail } from './disk-faults.js';
+import { corruptLog, holdSyncs, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
 import type { LinkRule, Links } from '../links.js';
-import { loseEverything, loseMajority, type Loss, type LossContext } from './loss.js';
+import { loseEverything, loseMajority, type Loss, type LossContext } from './cluster-loss.js';
 import { networkFault, type NetworkFault } from './network-faults.js';
 import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type Scope } from '../plan.js';
 
@@ -41,7 +41,7 @@ export interface InjectorOptions {
   /** The current leader, if known. */
   leader(): string | undefined;
   /** Whether the node's latest status, requested after `afterNs`, showed it as a fully running member. */
-  isWhole(nodeId: string, afterNs: number): boolean;
+  isHealthy(nodeId: string, afterNs: number): boolean;
   onRecord(record: FaultRecord): void;
   /** Called when all nodes are destroyed. The nodes that start afterwards form a new cluster. */
   onLoss(loss: Loss): void;
@@ -50,10 +50,10 @@ export interface InjectorOptions {
 /** The range for the duration of each up or down phase of flapping. */
 const flapMs = [300, 2_500] as const;
 /** The range for the time between blocking syncs and the kill, in a torn-tail fault. */
-const heldMs = [5, 60] as const;
+const blockedSyncMs = [5, 60] as const;
 
 /** Long enough for every running node to report its status. */
-const wholeMs = 1_000;
+const healthPollMs = 1_000;
 
 /** On a busy machine, nodes that another fault has just restarted need seconds before they elect a leader. */
 const leaderMsMax = 60_000;
@@ -68,9 +68,9 @@ export class Injector {
   private readonly options: InjectorOptions;
   private readonly stopping = new AbortController();
   /** Nodes whose process is controlled by an active fault. */
-  private readonly held = new Set<string>();
+  private readonly busy = new Set<string>();
   /** Nodes that lost synced data and have not been seen healthy since, with the time of the loss. */
-  private readonly damaged = new Map<string, number>();
+  private readonly recovering = new Map<string, number>();
 
   constructor(options: InjectorOptions) {
     this.options = options;
@@ -89,7 +89,7 @@ export class Injector {
       // A fatal fault affects every node, so no other fault may overlap it.
       const isAlone = fatalFaults.includes(fault.kind);
       if (isAlone) await Promise.all(running);
-      running.push(this.carryOut(fault));
+      running.push(this.inject(fault));
       if (isAlone) await Promise.all(running);
     }
     await Promise.all(running);
@@ -112,33 +112,33 @@ export class Injector {
     }
   }
 
-  private async carryOut(fault: PlannedFault): Promise<void> {
+  private async inject(fault: PlannedFault): Promise<void> {
     const { clock, onRecord } = this.options;
     const { id, kind } = fault;
     const fromNs = clock.nowNs();
-    const dice = new Prng(fault.dice);
+    const prng = new Prng(fault.dice);
     const usesProcess = faultKinds[kind].holds === 'process';
-    const nodes = this.chooseNodes(kind, fault.scope, dice).sort();
-    const record = (done: FaultRecord['done'], { words, pairs = [] }: Effect): void =>
-      onRecord({ id, kind, nodes, pairs, words, done, fromNs, toNs: clock.nowNs() });
+    const nodes = this.chooseNodes(kind, fault.scope, prng).sort();
+    const record = (done: FaultRecord['done'], { words: description, pairs = [] }: Effect): void =>
+      onRecord({ id, kind, nodes, pairs, words: description, done, fromNs, toNs: clock.nowNs() });
     if (nodes.length === 0) {
       record('skipped', { words: 'no target node was available because of other faults' });
       return;
     }
-    if (usesProcess) for (const node of nodes) this.held.add(node);
+    if (usesProcess) for (const node of nodes) this.busy.add(node);
     try {
-      const effect = await this.effect(fault, nodes, dice);
+      const effect = await this.effect(fault, nodes, prng);
       if (effect !== undefined) record('done', effect);
       else record('skipped', { words: 'the fault could not be applied at that time' });
     } finally {
-      if (usesProcess) for (const node of nodes) this.held.delete(node);
+      if (usesProcess) for (const node of nodes) this.busy.delete(node);
     }
   }
 
   private async effect(
     { kind, durationMs }: PlannedFault,
     nodes: readonly string[],
-    dice: Prng,
+    prng: Prng,
   ): Promise<Effect | undefined> {
     const wait = (): Promise<void> => pause(durationMs, this.stopping.signal);
     const names = nodes.join(', ');
@@ -159,29 +159,29 @@ export class Injector {
         await this.each(nodes, (node, control) => control.signal(node.id, 'SIGCONT'));
         return { words: `SIGSTOP to ${names}` };
       case 'members':
-        return this.exchange(nodes, dice, wait);
+        return this.replaceMembers(nodes, prng, wait);
       case 'loss':
-        return this.endCluster((context) => loseEverything(context, durationMs));
+        return this.destroyCluster((context) => loseEverything(context, durationMs));
       case 'rescue':
         // Give nodes that other faults disturbed time to follow the leader again.
         await wait();
-        return this.endCluster((context) => this.loseAllButSome(context, dice));
+        return this.destroyCluster((context) => this.loseQuorum(context, prng));
       case 'torn-tail':
       case 'damage':
       case 'rot':
-        return this.spoil(kind, nodes, dice, wait);
+        return this.injectDiskFault(kind, nodes, prng, wait);
       case 'disk-full':
         await this.each(nodes, (node) => setDiskFull(node, true));
         await wait();
         await this.each(nodes, (node) => setDiskFull(node, false));
         return { words: `disk full on ${names}` };
       case 'certificates': {
-        const words = await this.options.control?.renewCertificates(
-          dice.chance(0.5),
+        const description = await this.options.control?.renewCertificates(
+          prng.chance(0.5),
           durationMs,
           this.stopping.signal,
         );
-        return words === undefined ? undefined : { words };
+        return description === undefined ? undefined : { words: description };
       }
       case 'reset': {
         const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
@@ -197,22 +197,26 @@ export class Injector {
       case 'lossy':
       case 'drop':
       case 'clients':
-        return this.disturb(kind, nodes, dice, durationMs);
+        return this.injectNetworkFault(kind, nodes, prng, durationMs);
       default:
         return assertNever(kind);
     }
   }
 
   /** Replaces members with new, empty nodes. */
-  private async exchange(nodes: readonly string[], dice: Prng, wait: () => Promise<void>): Promise<Effect> {
-    const departure = dice.chance(0.5) ? 'lost' : 'removed';
+  private async replaceMembers(
+    nodes: readonly string[],
+    prng: Prng,
+    wait: () => Promise<void>,
+  ): Promise<Effect> {
+    const departure = prng.chance(0.5) ? 'lost' : 'removed';
     // Until they are voters again, the quorum depends on the other nodes.
-    for (const node of nodes) this.damaged.set(node, Infinity);
-    await this.each(nodes, (node, control) => control.takeAway(node.id, departure));
+    for (const node of nodes) this.recovering.set(node, Infinity);
+    await this.each(nodes, (node, control) => control.removeNode(node.id, departure));
     await wait();
     let votes = false;
     const joined = this.each(nodes, (node, control) => control.join(node.id)).then(() => {
-      for (const node of nodes) this.damaged.set(node, this.options.clock.nowNs());
+      for (const node of nodes) this.recovering.set(node, this.options.clock.nowNs());
       votes = true;
     });
     await Promise.race([joined, pause(joinMsMax, this.stopping.signal)]);
@@ -225,90 +229,90 @@ export class Injector {
   }
 
   /** Destroys a majority. The survivors are chosen only from nodes that were healthy under a leader. */
-  private async loseAllButSome(context: LossContext, dice: Prng): Promise<string | undefined> {
-    const whole = await this.wholeUnderLeader();
-    if (whole.length === 0) return undefined;
+  private async loseQuorum(context: LossContext, prng: Prng): Promise<string | undefined> {
+    const healthy = await this.healthyUnderLeader();
+    if (healthy.length === 0) return undefined;
     const minority = Math.floor((this.options.nodeIds.length - 1) / 2);
-    while (whole.length > minority) whole.splice(dice.integer(0, whole.length - 1), 1);
-    return loseMajority(context, whole);
+    while (healthy.length > minority) healthy.splice(prng.integer(0, healthy.length - 1), 1);
+    return loseMajority(context, healthy);
   }
 
   /** Waits for a leader and returns the healthy nodes. Returns none on a timeout or when the run stops. */
-  private async wholeUnderLeader(): Promise<string[]> {
-    const { nodeIds, clock, isWhole, leader } = this.options;
+  private async healthyUnderLeader(): Promise<string[]> {
+    const { nodeIds, clock, isHealthy, leader } = this.options;
     const { signal } = this.stopping;
     const endNs = clock.nowNs() + leaderMsMax * 1e6;
     for (let nowNs = clock.nowNs(); nowNs < endNs; nowNs = clock.nowNs()) {
-      await pause(wholeMs, signal);
+      await pause(healthPollMs, signal);
       if (signal.aborted) break;
-      const whole = nodeIds.filter((node) => isWhole(node, nowNs));
-      if (whole.length > 0 && leader() !== undefined) return whole;
+      const healthy = nodeIds.filter((node) => isHealthy(node, nowNs));
+      if (healthy.length > 0 && leader() !== undefined) return healthy;
     }
     return [];
   }
 
-  /** Runs `strike`, which replaces the cluster by a restored one, and returns its description. */
-  private async endCluster(
-    strike: (context: LossContext) => Promise<string | undefined>,
+  /** Runs `destroy`, which replaces the cluster by a restored one, and returns its description. */
+  private async destroyCluster(
+    destroy: (context: LossContext) => Promise<string | undefined>,
   ): Promise<Effect | undefined> {
     const { control, clock } = this.options;
     if (control === undefined) return undefined;
     const { signal } = this.stopping;
     const onLoss = (loss: Loss): void => {
-      this.damaged.clear();
+      this.recovering.clear();
       this.options.onLoss(loss);
     };
-    const words = await strike({ control, clock, signal, onLoss });
-    return words === undefined ? undefined : { words };
+    const description = await destroy({ control, clock, signal, onLoss });
+    return description === undefined ? undefined : { words: description };
   }
 
   /** Kills the nodes, modifies their files while they are down, and restarts them. */
-  private async spoil(
-    kind: keyof typeof spoilers,
+  private async injectDiskFault(
+    kind: keyof typeof diskFaults,
     nodes: readonly string[],
-    dice: Prng,
+    prng: Prng,
     wait: () => Promise<void>,
   ): Promise<Effect | undefined> {
-    const words: string[] = [];
+    const description: string[] = [];
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
       await this.each(nodes, (node) => holdSyncs(node, true));
-      await pause(dice.integer(heldMs[0], heldMs[1]), this.stopping.signal);
+      await pause(prng.integer(blockedSyncMs[0], blockedSyncMs[1]), this.stopping.signal);
     }
     await this.each(nodes, (node, control) => control.kill(node.id));
     await this.each(nodes, (node) => holdSyncs(node, false));
     await this.each(nodes, (node) => {
-      const done = spoilers[kind](node, dice);
+      const done = diskFaults[kind](node, prng);
       if (done === undefined) return;
-      if (faultKinds[kind].damages) this.damaged.set(node.id, this.options.clock.nowNs());
-      words.push(`${node.id} ${done}`);
+      if (faultKinds[kind].damages) this.recovering.set(node.id, this.options.clock.nowNs());
+      description.push(`${node.id} ${done}`);
     });
     await wait();
     await this.each(nodes, (node, control) => control.start(node.id));
-    return words.length === 0 ? undefined : { words: words.join('; ') };
+    return description.length === 0 ? undefined : { words: description.join('; ') };
   }
 
-  private async disturb(
+  private async injectNetworkFault(
     kind: NetworkFault,
     victims: readonly string[],
-    dice: Prng,
+    prng: Prng,
     durationMs: number,
   ): Promise<Effect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
-    const { rule, words } = networkFault(kind, { nodes, clients, victims, dice });
+    const { rule, words: description } = networkFault(kind, { nodes, clients, victims, dice: prng });
     const pairs = this.pairs((from, to) => rule.flow?.(from, to) !== undefined);
     const { signal } = this.stopping;
     if (kind !== 'flapping') {
       await this.whileRule(rule, durationMs);
-      return { words, pairs };
+      return { words: description, pairs };
     }
     const endNs = clock.nowNs() + durationMs * 1e6;
     while (clock.nowNs() < endNs && !signal.aborted) {
-      await this.whileRule(rule, dice.integer(flapMs[0], flapMs[1]));
-      await pause(dice.integer(flapMs[0], flapMs[1]), signal);
+      await this.whileRule(rule, prng.integer(flapMs[0], flapMs[1]));
+      await pause(prng.integer(flapMs[0], flapMs[1]), signal);
     }
     links.remove(rule);
-    return { words, pairs };
+    return { words: description, pairs };
   }
 
   /** The affected pairs of nodes. Empty for an external cluster, whose peer links are not proxied. */
@@ -342,43 +346,43 @@ export class Injector {
 
   // ---- target selection
 
-  private chooseNodes(kind: FaultName, scope: Scope, dice: Prng): string[] {
+  private chooseNodes(kind: FaultName, scope: Scope, prng: Prng): string[] {
     const { nodeIds } = this.options;
     const minority = Math.floor((nodeIds.length - 1) / 2);
-    for (const [node, atNs] of [...this.damaged]) {
-      if (this.options.isWhole(node, atNs)) this.damaged.delete(node);
+    for (const [node, atNs] of [...this.recovering]) {
+      if (this.options.isHealthy(node, atNs)) this.recovering.delete(node);
     }
     const { damages, victims } = faultKinds[kind];
     if (damages) {
-      const isWhole = (node: string): boolean => this.options.isWhole(node, 0);
-      const free = this.free(kind).filter((node) => isWhole(node) && !this.damaged.has(node));
-      return this.damaged.size < minority ? this.one(scope, free, dice) : [];
+      const isHealthy = (node: string): boolean => this.options.isHealthy(node, 0);
+      const free = this.free(kind).filter((node) => isHealthy(node) && !this.recovering.has(node));
+      return this.recovering.size < minority ? this.one(scope, free, prng) : [];
     }
     if (victims === 'all') return [...nodeIds];
     const free = this.free(kind);
-    if (scope !== 'all' && scope !== 'majority') return this.one(scope, free, dice);
+    if (scope !== 'all' && scope !== 'majority') return this.one(scope, free, prng);
     const count = scope === 'all' ? nodeIds.length : nodeIds.length - minority;
     const chosen: string[] = [];
     while (chosen.length < count && free.length > 0) {
-      chosen.push(...free.splice(dice.integer(0, free.length - 1), 1));
+      chosen.push(...free.splice(prng.integer(0, free.length - 1), 1));
     }
     return chosen;
   }
 
   private free(kind: FaultName): string[] {
     const { nodeIds } = this.options;
-    const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.held.has(node);
+    const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.busy.has(node);
     return nodeIds.filter(isFree);
   }
 
   /** Picks an available node with the wanted role, or else any available node. */
-  private one(scope: Scope, free: readonly string[], dice: Prng): string[] {
+  private one(scope: Scope, free: readonly string[], prng: Prng): string[] {
     if (free.length === 0) return [];
     const leader = this.options.leader();
     if (scope === 'leader' && leader !== undefined && free.includes(leader)) return [leader];
     const others = free.filter((node) => node !== leader);
-    return [dice.pick(scope === 'follower' && others.length > 0 ? others : free)];
+    return [prng.pick(scope === 'follower' && others.length > 0 ? others : free)];
   }
 }
 
-const spoilers = { 'torn-tail': tearTail, damage: damageLog, rot: rotStore } as const;
+const diskFaults = { 'torn-tail': tearTail, damage: corruptLog, rot: corruptTable } as const;

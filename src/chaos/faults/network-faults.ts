@@ -30,18 +30,19 @@ export interface NetworkFaultEffect {
 const cut = { mode: 'hold' } as const;
 
 export function networkFault(kind: NetworkFault, situation: NetworkSituation): NetworkFaultEffect {
-  const { nodes, victims, dice } = situation;
+  const { nodes, victims, dice: prng } = situation;
   const isNode = (id: string): boolean => nodes.includes(id);
   const isVictim = (id: string): boolean => victims.includes(id);
   const names = victims.join(', ');
   switch (kind) {
     case 'one-way': {
-      const deaf = dice.chance(0.5);
+      const isInboundCut = prng.chance(0.5);
       return {
         rule: {
-          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(deaf ? to : from) ? cut : undefined),
+          flow: (from, to) =>
+            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cut : undefined,
         },
-        words: deaf
+        words: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
           : `${names} can receive from the other nodes but not send to them`,
       };
@@ -70,11 +71,11 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
   }
 }
 
-function split({ nodes, clients, dice }: NetworkSituation): NetworkFaultEffect {
-  const order = shuffled(nodes, dice);
-  const size = dice.integer(1, nodes.length - 1);
+function split({ nodes, clients, dice: prng }: NetworkSituation): NetworkFaultEffect {
+  const order = shuffled(nodes, prng);
+  const size = prng.integer(1, nodes.length - 1);
   const inFirst = new Set(order.slice(0, size));
-  for (const client of clients) if (dice.chance(0.5)) inFirst.add(client);
+  for (const client of clients) if (prng.chance(0.5)) inFirst.add(client);
   const side = (first: boolean): string =>
     [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
@@ -83,8 +84,8 @@ function split({ nodes, clients, dice }: NetworkSituation): NetworkFaultEffect {
   };
 }
 
-function ring({ nodes, dice }: NetworkSituation): NetworkFaultEffect {
-  const order = shuffled(nodes, dice);
+function ring({ nodes, dice: prng }: NetworkSituation): NetworkFaultEffect {
+  const order = shuffled(nodes, prng);
   const distance = (from: string, to: string): number =>
     (order.indexOf(to) - order.indexOf(from) + order.length) % order.length;
   const isNode = (id: string): boolean => order.includes(id);
@@ -100,9 +101,9 @@ function ring({ nodes, dice }: NetworkSituation): NetworkFaultEffect {
 
 function impaired(
   kind: 'slow' | 'lossy' | 'drop',
-  { nodes, victims, dice }: NetworkSituation,
+  { nodes, victims, dice: prng }: NetworkSituation,
 ): NetworkFaultEffect {
-  const withClients = nodes.length < 2 || dice.chance(0.4);
+  const withClients = nodes.length < 2 || prng.chance(0.4);
   const touches = (from: string, to: string): boolean =>
     (withClients || (nodes.includes(from) && nodes.includes(to))) &&
     (victims.includes(from) || victims.includes(to));
@@ -116,31 +117,31 @@ function impaired(
     };
   }
   if (kind === 'lossy') {
-    const lossProbability = dice.integer(2, 20) / 100;
+    const lossProbability = prng.integer(2, 20) / 100;
     return {
       rule: { flow: (from, to) => (touches(from, to) ? { lossProbability } : undefined) },
       words: `${where}: ${Math.round(lossProbability * 100)} % packet loss, with retransmission`,
     };
   }
-  if (dice.chance(0.5)) {
-    const delayMs = dice.integer(5, 150);
+  if (prng.chance(0.5)) {
+    const delayMs = prng.integer(5, 150);
     return {
       rule: { flow: (from, to) => (touches(from, to) ? { delayMs } : undefined) },
       words: `${where}: ${delayMs} to ${2 * delayMs} ms delay`,
     };
   }
-  const bytesPerSecond = dice.integer(10_000, 200_000);
+  const bytesPerSecond = prng.integer(10_000, 200_000);
   return {
     rule: { flow: (from, to) => (touches(from, to) ? { bytesPerSecond } : undefined) },
     words: `${where}: ${Math.round(bytesPerSecond / 1_000)} kB per second`,
   };
 }
 
-function clientsCut({ clients, victims, dice }: NetworkSituation): NetworkFaultEffect {
+function clientsCut({ clients, victims, dice: prng }: NetworkSituation): NetworkFaultEffect {
   const names = victims.join(', ');
   const between = (client: string, node: string): boolean =>
     clients.includes(client) && victims.includes(node);
-  switch (dice.integer(0, 2)) {
+  switch (prng.integer(0, 2)) {
     case 0:
       return {
         rule: { flow: (from, to) => (between(from, to) || between(to, from) ? cut : undefined) },
@@ -159,9 +160,9 @@ function clientsCut({ clients, victims, dice }: NetworkSituation): NetworkFaultE
   }
 }
 
-function shuffled(ids: readonly string[], dice: Prng): string[] {
+function shuffled(ids: readonly string[], prng: Prng): string[] {
   const rest = [...ids];
   const order: string[] = [];
-  while (rest.length > 0) order.push(...rest.splice(dice.integer(0, rest.length - 1), 1));
+  while (rest.length > 0) order.push(...rest.splice(prng.integer(0, rest.length - 1), 1));
   return order;
 }

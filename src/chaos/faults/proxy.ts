@@ -34,7 +34,7 @@ function isSameFlow(a: Flow, b: Flow): boolean {
 /** The delay of a lost chunk: the minimum retransmission timeout of Linux. */
 const retransmitMs = 200;
 /** The buffer limit per direction of a connection. At the limit the proxy stops reading from the sender. */
-const heldBytesMax = 1_048_576;
+const bufferedBytesMax = 1_048_576;
 
 export interface ProxyTarget {
   readonly host: string;
@@ -45,7 +45,7 @@ export class Proxy {
   private readonly target: ProxyTarget;
   private readonly prng: Prng;
   private readonly server: Server;
-  private readonly pairs = new Set<Pair>();
+  private readonly connections = new Set<ProxiedConnection>();
   private refusing = false;
   /** `forward` is from the dialer to the node. */
   private forward = freeFlow;
@@ -70,13 +70,13 @@ export class Proxy {
   }
 
   get openConnections(): number {
-    return this.pairs.size;
+    return this.connections.size;
   }
 
   setFlows(forward: Flow, backward: Flow): void {
     this.forward = forward;
     this.backward = backward;
-    for (const pair of this.pairs) pair.setFlows(forward, backward);
+    for (const connection of this.connections) connection.setFlows(forward, backward);
   }
 
   /** While refusing, new connections are reset and open ones are kept. */
@@ -86,7 +86,7 @@ export class Proxy {
 
   /** Resets all connections, as a crashed machine or a middlebox does. */
   resetAll(): void {
-    for (const pair of [...this.pairs]) pair.reset();
+    for (const connection of [...this.connections]) connection.reset();
   }
 
   /** Stops listening and resets all connections. Idempotent. */
@@ -102,21 +102,23 @@ export class Proxy {
       return;
     }
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
-    const pair = new Pair(dialer, node, this.prng, () => this.pairs.delete(pair));
-    this.pairs.add(pair);
-    pair.setFlows(this.forward, this.backward);
+    const connection = new ProxiedConnection(dialer, node, this.prng, () =>
+      this.connections.delete(connection),
+    );
+    this.connections.add(connection);
+    connection.setFlows(this.forward, this.backward);
   }
 }
 
 /** An incoming connection and the matching connection to the node. */
-class Pair {
+class ProxiedConnection {
   private readonly forward: Pipe;
   private readonly backward: Pipe;
-  private readonly onGone: () => void;
-  private gone = false;
+  private readonly onClosed: () => void;
+  private isClosed = false;
 
-  constructor(dialer: Socket, node: Socket, prng: Prng, onGone: () => void) {
-    this.onGone = onGone;
+  constructor(dialer: Socket, node: Socket, prng: Prng, onClosed: () => void) {
+    this.onClosed = onClosed;
     const reset = (): void => this.reset();
     this.forward = new Pipe(dialer, node, prng, reset);
     this.backward = new Pipe(node, dialer, prng, reset);
@@ -139,13 +141,13 @@ class Pair {
   }
 
   private end(): void {
-    if (this.gone) return;
-    this.gone = true;
-    this.onGone();
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.onClosed();
   }
 }
 
-interface Piece {
+interface Chunk {
   /** `end`: the source half-closed the connection. `reset`: the source failed. */
   readonly content: Buffer | 'end' | 'reset';
   dueMs: number;
@@ -161,14 +163,14 @@ class Pipe {
   private readonly prng: Prng;
   private readonly onBroken: () => void;
   private flow = freeFlow;
-  private readonly pieces: Piece[] = [];
-  private heldBytes = 0;
+  private readonly chunks: Chunk[] = [];
+  private bufferedBytes = 0;
   /** The due time of the last queued chunk. No later chunk is due earlier, which preserves the order. */
   private lastDueMs = 0;
   private timer: NodeJS.Timeout | undefined;
   private waitsForDrain = false;
   /** True once this connection has dropped bytes. */
-  private lossy = false;
+  private hasDropped = false;
 
   constructor(source: Socket, sink: Socket, prng: Prng, onBroken: () => void) {
     this.source = source;
@@ -187,7 +189,7 @@ class Pipe {
   }
 
   setFlow(flow: Flow): void {
-    if (this.flow.mode === 'drop' && flow.mode !== 'drop' && this.lossy) {
+    if (this.flow.mode === 'drop' && flow.mode !== 'drop' && this.hasDropped) {
       this.onBroken();
       return;
     }
@@ -195,7 +197,7 @@ class Pipe {
     this.flow = flow;
     // The delays of queued chunks came from the previous flow and no longer apply.
     this.lastDueMs = 0;
-    for (const piece of this.pieces) piece.dueMs = 0;
+    for (const chunk of this.chunks) chunk.dueMs = 0;
     clearTimeout(this.timer);
     this.timer = undefined;
     this.pump();
@@ -209,22 +211,22 @@ class Pipe {
   private stop(): void {
     clearTimeout(this.timer);
     this.timer = undefined;
-    this.pieces.length = 0;
-    this.heldBytes = 0;
+    this.chunks.length = 0;
+    this.bufferedBytes = 0;
     this.source.resume();
   }
 
   private take(bytes: Buffer): void {
     if (this.sink.destroyed) return;
-    if (this.flow.mode !== 'drop') this.heldBytes += bytes.length;
+    if (this.flow.mode !== 'drop') this.bufferedBytes += bytes.length;
     this.push(bytes);
-    if (this.heldBytes >= heldBytesMax) this.source.pause();
+    if (this.bufferedBytes >= bufferedBytesMax) this.source.pause();
   }
 
-  private push(content: Piece['content']): void {
+  private push(content: Chunk['content']): void {
     if (this.sink.destroyed) return;
     if (this.flow.mode === 'drop') {
-      this.lossy = true;
+      this.hasDropped = true;
       return;
     }
     const { delayMs, lossProbability, bytesPerSecond } = this.flow;
@@ -234,27 +236,27 @@ class Pipe {
     const randomMs = delayMs === 0 ? 0 : delayMs * this.prng.fraction();
     const earliestMs = Math.max(nowMs + delayMs + randomMs + lost, this.lastDueMs);
     this.lastDueMs = earliestMs + (length / bytesPerSecond) * 1_000;
-    this.pieces.push({ content, dueMs: this.lastDueMs });
+    this.chunks.push({ content, dueMs: this.lastDueMs });
     this.pump();
   }
 
   private pump(): void {
     if (this.flow.mode === 'hold' || this.waitsForDrain) return;
-    for (let piece = this.pieces[0]; piece !== undefined; piece = this.pieces[0]) {
-      const waitMs = piece.dueMs - performance.now();
+    for (let chunk = this.chunks[0]; chunk !== undefined; chunk = this.chunks[0]) {
+      const waitMs = chunk.dueMs - performance.now();
       if (waitMs > 0) {
         this.wakeIn(waitMs);
         return;
       }
-      this.pieces.shift();
-      if (piece.content === 'end') {
+      this.chunks.shift();
+      if (chunk.content === 'end') {
         this.sink.end();
-      } else if (piece.content === 'reset') {
+      } else if (chunk.content === 'reset') {
         reset(this.sink);
       } else {
-        this.heldBytes -= piece.content.length;
-        if (this.heldBytes < heldBytesMax / 2) this.source.resume();
-        if (!this.sink.write(piece.content)) {
+        this.bufferedBytes -= chunk.content.length;
+        if (this.bufferedBytes < bufferedBytesMax / 2) this.source.resume();
+        if (!this.sink.write(chunk.content)) {
           this.waitsForDrain = true;
           return;
         }

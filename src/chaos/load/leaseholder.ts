@@ -5,8 +5,8 @@
 import { KvorumError, type CallOptions, type KvorumClient } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
 import { pause, type RunClock } from '../clock.js';
-import { keysOfLease, type LeasedRecord } from '../leased.js';
-import { leaseTtlsMs } from './holder.js';
+import { keysPerLease, type LeaseRecord } from '../lease-check.js';
+import { leaseTtlsMs } from './lock-holder.js';
 
 export interface LeaseholderSettings {
   readonly name: string;
@@ -18,7 +18,7 @@ export interface LeaseholderContext {
   readonly clock: RunClock;
   readonly stopping: AbortSignal;
   options(): CallOptions;
-  report(record: LeasedRecord): void;
+  report(record: LeaseRecord): void;
 }
 
 /** A lease that is renewed by the client library or by hand. */
@@ -26,18 +26,18 @@ interface Granted {
   readonly id: number;
   isAlive(): boolean;
   /** Called before each read. Returns whether to keep using the lease. */
-  goesOn(): Promise<boolean>;
+  shouldContinue(): Promise<boolean>;
   /** Stops using the lease. Returns whether it was revoked. */
   leave(): Promise<boolean>;
 }
 
-const lookEveryMs = 250;
+const readIntervalMs = 250;
 /**
  * Multiples of the TTL: how long a lease is renewed at most, and how long it is relied on after a renewal (as
  * in the client library).
  */
-const keptPartMax = 1.5;
-const alivePart = 0.9;
+const renewedTtlsMax = 1.5;
+const aliveFraction = 0.9;
 
 export class Leaseholder {
   private readonly client: KvorumClient;
@@ -58,23 +58,25 @@ export class Leaseholder {
     const { clock, stopping } = this.context;
     while (!stopping.aborted) {
       const ttlMs = this.prng.pick(leaseTtlsMs);
-      const keptUntilNs = clock.nowNs() + this.prng.fraction() * keptPartMax * ttlMs * 1e6;
-      const lease = await answerOf(
-        this.prng.chance(0.5) ? this.toRevoke(ttlMs, keptUntilNs) : this.toAbandon(ttlMs, keptUntilNs),
+      const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewedTtlsMax * ttlMs * 1e6;
+      const lease = await resultOf(
+        this.prng.chance(0.5)
+          ? this.grantToRevoke(ttlMs, renewUntilNs)
+          : this.grantToAbandon(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.use(lease));
-      await pause(lookEveryMs, stopping);
+      await pause(readIntervalMs, stopping);
     }
   }
 
   /** Grants a lease that the client library renews. */
-  private async toRevoke(ttlMs: number, keptUntilNs: number): Promise<Granted> {
+  private async grantToRevoke(ttlMs: number, renewUntilNs: number): Promise<Granted> {
     const { context } = this;
     const lease = await this.client.lease({ ttlMs, ...context.options() });
     return {
       id: lease.id,
       isAlive: () => lease.isAlive,
-      goesOn: () => Promise.resolve(context.clock.nowNs() < keptUntilNs),
+      shouldContinue: () => Promise.resolve(context.clock.nowNs() < renewUntilNs),
       // A lost lease is left to expire, as if its process were partitioned.
       leave: async () => lease.isAlive && (await isDone(lease.revoke(context.options()))),
     };
@@ -84,17 +86,17 @@ export class Leaseholder {
    * Grants a lease that is renewed by hand, because the library never stops renewing. Reads continue after
    * the last renewal for as long as the lease must last.
    */
-  private async toAbandon(ttlMs: number, keptUntilNs: number): Promise<Granted> {
+  private async grantToAbandon(ttlMs: number, renewUntilNs: number): Promise<Granted> {
     const { client, context } = this;
     const { clock, stopping } = context;
     let sentNs = clock.nowNs();
     const id = await client.grantLease({ ttlMs, ...context.options() });
     return {
       id,
-      isAlive: () => clock.nowNs() < sentNs + alivePart * ttlMs * 1e6,
-      goesOn: async () => {
+      isAlive: () => clock.nowNs() < sentNs + aliveFraction * ttlMs * 1e6,
+      shouldContinue: async () => {
         const nowNs = clock.nowNs();
-        if (nowNs < keptUntilNs && (await isDone(client.keepLease(id, context.options())))) sentNs = nowNs;
+        if (nowNs < renewUntilNs && (await isDone(client.keepLease(id, context.options())))) sentNs = nowNs;
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.
@@ -102,24 +104,24 @@ export class Leaseholder {
     };
   }
 
-  private async use(lease: Granted): Promise<LeasedRecord> {
+  private async use(lease: Granted): Promise<LeaseRecord> {
     const { stopping } = this.context;
     const name = `${this.settings.name}/${++this.count}`;
     const prefix = `${this.settings.keyPrefix}${name}/`;
     const written = await this.write(prefix, lease.id);
     const looks = [];
-    while (written === 'ok' && !stopping.aborted && lease.isAlive() && (await lease.goesOn())) {
+    while (written === 'ok' && !stopping.aborted && lease.isAlive() && (await lease.shouldContinue())) {
       const found = await this.countKeys(prefix);
       if (found !== undefined) looks.push({ found, isAlive: lease.isAlive() });
-      await pause(lookEveryMs, stopping);
+      await pause(readIntervalMs, stopping);
     }
     const record = { name, written, looks, revoked: await lease.leave() };
     if (written !== 'ok' || !record.revoked) return record;
     return { ...record, afterRevoke: await this.countKeys(prefix), deletion: await this.deletionOf(prefix) };
   }
 
-  private async write(prefix: string, lease: number): Promise<LeasedRecord['written']> {
-    const steps = Array.from({ length: keysOfLease }, (_, at) => ({
+  private async write(prefix: string, lease: number): Promise<LeaseRecord['written']> {
+    const steps = Array.from({ length: keysPerLease }, (_, at) => ({
       put: `${prefix}${at}`,
       value: '',
       lease,
@@ -137,8 +139,8 @@ export class Leaseholder {
    * Finds the deletion revision and counts the keys around it. A restored cluster rejects counts at old
    * revisions, whereas the histories of two keys could come from two clusters with different revisions.
    */
-  private async deletionOf(prefix: string): Promise<LeasedRecord['deletion']> {
-    const [last] = (await answerOf(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
+  private async deletionOf(prefix: string): Promise<LeaseRecord['deletion']> {
+    const [last] = (await resultOf(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
     if (last === undefined || last.entry !== undefined) return undefined;
     const { revision } = last;
     const before = await this.countKeys(prefix, revision - 1);
@@ -147,7 +149,7 @@ export class Leaseholder {
   }
 
   private countKeys(prefix: string, revision?: number): Promise<number | undefined> {
-    return answerOf(this.client.count({ prefix, revision, ...this.context.options() }));
+    return resultOf(this.client.count({ prefix, revision, ...this.context.options() }));
   }
 }
 
@@ -155,7 +157,7 @@ export class Leaseholder {
  * Waits for the keys of unrenewed leases to expire. Returns those left after `waitMs`, an empty list as soon
  * as all are gone, or `undefined` if they could not be read.
  */
-export async function keysThatStay(
+export async function waitForExpiry(
   client: KvorumClient,
   prefix: string,
   waitMs: number,
@@ -164,15 +166,15 @@ export async function keysThatStay(
   const endMs = performance.now() + waitMs;
   while (!signal.aborted) {
     const isLast = performance.now() >= endMs;
-    const left = await answerOf(client.range({ prefix, keysOnly: true, signal }).all());
+    const left = await resultOf(client.range({ prefix, keysOnly: true, signal }).all());
     if (isLast || left?.length === 0) return left?.map(({ keyText }) => keyText);
-    await pause(lookEveryMs, signal);
+    await pause(readIntervalMs, signal);
   }
   return undefined;
 }
 
 /** Returns `undefined` if the call fails with a `KvorumError`. */
-async function answerOf<T>(call: Promise<T>): Promise<T | undefined> {
+async function resultOf<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;
   } catch (error) {
@@ -182,5 +184,5 @@ async function answerOf<T>(call: Promise<T>): Promise<T | undefined> {
 }
 
 async function isDone(call: Promise<unknown>): Promise<boolean> {
-  return (await answerOf(call.then(() => true))) ?? false;
+  return (await resultOf(call.then(() => true))) ?? false;
 }

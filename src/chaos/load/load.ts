@@ -6,27 +6,27 @@ import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
 import { Prng } from '../../base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../sim/history/file.js';
-import { readAgain } from '../credentials.js';
+import { reloadingTls } from '../credentials.js';
 import { pause, RunClock } from '../clock.js';
-import type { HeldRecord } from '../held.js';
-import type { LeasedRecord } from '../leased.js';
-import type { OrderRecord } from '../orders.js';
-import type { WatchedRecord } from '../watched.js';
+import type { LockRecord } from '../lock-check.js';
+import type { LeaseRecord } from '../lease-check.js';
+import type { OrderRecord } from '../order-check.js';
+import type { WatcherRecord } from '../watch-check.js';
 import type { LoadReport, LoadSettings } from './messages.js';
-import { Holder } from './holder.js';
+import { LockHolder } from './lock-holder.js';
 import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
 import { Watcher } from './watcher.js';
 
 /** Each operation picks one of these timeouts. Short ones produce unknown outcomes, and long ones retries. */
 const timeoutsMs = [400, 1_500, 4_000, 8_000];
-const patientTimeoutsMs = [30_000];
+const longTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
 /** The average pause between two operations of the process's shop client. */
 const shopPauseMs = 60;
 
-type Unsettled = Omit<HistoryOperation, 'c' | 'call' | 'ret' | 'out'>;
+type PendingOperation = Omit<HistoryOperation, 'c' | 'call' | 'ret' | 'out'>;
 
 /** `run` resolves after `stop`, once everything is reported and the client is closed. */
 export class Load {
@@ -37,9 +37,9 @@ export class Load {
   private readonly giveUp = new AbortController();
   private operations: HistoryOperation[] = [];
   private orders: OrderRecord[] = [];
-  private watched: WatchedRecord[] = [];
-  private held: HeldRecord[] = [];
-  private leased: LeasedRecord[] = [];
+  private watched: WatcherRecord[] = [];
+  private held: LockRecord[] = [];
+  private leased: LeaseRecord[] = [];
 
   constructor(settings: LoadSettings, report: (report: LoadReport) => void) {
     this.settings = settings;
@@ -51,7 +51,7 @@ export class Load {
 
   async run(): Promise<void> {
     const { endpoints, tls, clients, seed, id } = this.settings;
-    const client = await connect({ endpoints, tls: readAgain(tls), endpointsOnly: true, lazy: true });
+    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
     const timer = setInterval(() => this.flush(), reportIntervalMs);
     const seeds = new Prng(seed);
     try {
@@ -75,7 +75,7 @@ export class Load {
   }
 
   private get timeoutsMs(): readonly number[] {
-    return this.settings.isPatient === true ? patientTimeoutsMs : timeoutsMs;
+    return this.settings.isPatient === true ? longTimeoutsMs : timeoutsMs;
   }
 
   private flush(): void {
@@ -132,7 +132,7 @@ export class Load {
 
   private hold(prng: Prng): Promise<void> {
     const { id, keyPrefix, endpoints, tls } = this.settings;
-    const holder = new Holder(
+    const holder = new LockHolder(
       { name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls },
       prng,
       {
@@ -157,13 +157,13 @@ export class Load {
 
   private drawKey(prng: Prng): string {
     const { keyPrefix, keys, keyLifeMs } = this.settings;
-    const life = Math.floor(this.clock.nowNs() / 1e6 / keyLifeMs);
-    return `${keyPrefix}${life}/${prng.integer(1, keys)}`;
+    const generation = Math.floor(this.clock.nowNs() / 1e6 / keyLifeMs);
+    return `${keyPrefix}${generation}/${prng.integer(1, keys)}`;
   }
 
   private async perform<T>(
     c: string,
-    operation: Unsettled,
+    operation: PendingOperation,
     run: () => Promise<{ readonly out: HistoryOutcome; readonly value: T }>,
   ): Promise<T | undefined> {
     const call = this.clock.nowNs();
@@ -185,7 +185,7 @@ interface LogicalContext {
   readonly timeoutsMs: readonly number[];
   key(): string;
   perform<T>(
-    operation: Unsettled,
+    operation: PendingOperation,
     run: () => Promise<{ readonly out: HistoryOutcome; readonly value: T }>,
   ): Promise<T | undefined>;
 }
@@ -210,16 +210,16 @@ class LogicalClient {
   /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
     const { prng, seen } = this;
-    const dice = prng.fraction();
+    const roll = prng.fraction();
     if (seen !== undefined && prng.chance(0.5)) {
       this.seen = undefined;
-      await (dice < 0.85 ? this.putIf(seen.key, seen.entry) : this.deleteIf(seen.key, seen.entry));
+      await (roll < 0.85 ? this.putIf(seen.key, seen.entry) : this.deleteIf(seen.key, seen.entry));
       return;
     }
     const key = this.context.key();
-    if (dice < 0.5) await this.get(key);
-    else if (dice < 0.85) await this.put(key);
-    else if (dice < 0.93) await this.putIf(key, undefined);
+    if (roll < 0.5) await this.get(key);
+    else if (roll < 0.85) await this.put(key);
+    else if (roll < 0.93) await this.putIf(key, undefined);
     else await this.delete(key);
   }
 
@@ -254,7 +254,7 @@ class LogicalClient {
     const v = this.nextValue;
     const exp = entry?.text() ?? null;
     await this.context.perform({ op: 'cas', k: key, v, exp }, () =>
-      this.judged(async () => {
+      this.recordConflict(async () => {
         const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
         const { revision } = await this.client.put(key, v, { ...this.options, ...condition });
         return { st: 'ok', rev: revision, ver: (entry?.version ?? 0) + 1 };
@@ -264,7 +264,7 @@ class LogicalClient {
 
   private async deleteIf(key: string, entry: Entry): Promise<void> {
     await this.context.perform({ op: 'cas', k: key, v: null, exp: entry.text() }, () =>
-      this.judged(async () => {
+      this.recordConflict(async () => {
         const options = { ...this.options, ifRevision: entry.modRevision };
         const { revision } = await this.client.delete(key, options);
         return { st: 'ok', rev: revision };
@@ -280,7 +280,7 @@ class LogicalClient {
   }
 
   /** Records a conflict as a failed condition, together with the current value from the error. */
-  private async judged(
+  private async recordConflict(
     run: () => Promise<HistoryOutcome>,
   ): Promise<{ readonly out: HistoryOutcome; readonly value: undefined }> {
     try {

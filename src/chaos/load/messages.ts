@@ -2,10 +2,10 @@
 
 import type { TlsOptions } from '../../client/index.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
-import type { HeldRecord } from '../held.js';
-import type { LeasedRecord } from '../leased.js';
-import type { OrderRecord } from '../orders.js';
-import type { WatchedRecord } from '../watched.js';
+import type { LockRecord } from '../lock-check.js';
+import type { LeaseRecord } from '../lease-check.js';
+import type { OrderRecord } from '../order-check.js';
+import type { WatcherRecord } from '../watch-check.js';
 
 export interface LoadSettings {
   /** The ID of this process. Its clients are named `<id>.1`, `<id>.2`, … */
@@ -48,8 +48,8 @@ export type LoadReport =
   | { readonly kind: 'ready' }
   | { readonly kind: 'operations'; readonly operations: readonly HistoryOperation[] }
   | { readonly kind: 'orders'; readonly orders: readonly OrderRecord[] }
-  | { readonly kind: 'watched'; readonly watched: readonly WatchedRecord[] }
-  | { readonly kind: 'held'; readonly held: readonly HeldRecord[] }
-  | { readonly kind: 'leased'; readonly leased: readonly LeasedRecord[] }
+  | { readonly kind: 'watched'; readonly watched: readonly WatcherRecord[] }
+  | { readonly kind: 'held'; readonly held: readonly LockRecord[] }
+  | { readonly kind: 'leased'; readonly leased: readonly LeaseRecord[] }
   /** An error other than a `KvorumError`. It is a bug, and the run must not hide it. */
   | { readonly kind: 'failed'; readonly message: string };

@@ -10,7 +10,13 @@ import {
 } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
-import { goods, piecesOfEach, type FinalShelves, type OrderRecord, type Shelves } from '../orders.js';
+import {
+  goods,
+  initialStock,
+  type FinalInventory,
+  type OrderRecord,
+  type Inventory,
+} from '../order-check.js';
 
 export interface ShopSettings {
   readonly name: string;
@@ -62,10 +68,10 @@ export class ShopClient {
   /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
     if (!this.isOpen) return this.open();
-    const dice = this.prng.fraction();
-    if (dice < 0.1) return this.look();
-    if (dice < 0.25) return this.move();
-    if (dice < 0.5) return this.cancel();
+    const roll = this.prng.fraction();
+    if (roll < 0.1) return this.audit();
+    if (roll < 0.25) return this.move();
+    if (roll < 0.5) return this.cancel();
     return this.order();
   }
 
@@ -92,7 +98,7 @@ export class ShopClient {
       const { succeeded } = await this.client.txn(
         {
           compare: [{ key: this.keyOf(goods[0]), exists: false }],
-          success: goods.map((good) => ({ put: this.keyOf(good), value: String(piecesOfEach) })),
+          success: goods.map((good) => ({ put: this.keyOf(good), value: String(initialStock) })),
         },
         this.optionsOfCall(),
       );
@@ -107,14 +113,14 @@ export class ShopClient {
     const id = `${this.settings.name}/${++this.count}`;
     const { out } = await this.perform('order', id, async () => {
       const isDone = await (this.prng.chance(0.5)
-        ? this.orderAtOnce(id, good)
+        ? this.orderByTxn(id, good)
         : this.orderByReading(id, good));
       return isDone ? done : refused;
     });
     if (out === 'done') this.orders.push(id);
   }
 
-  private orderAtOnce(id: string, good: Good): Promise<boolean> {
+  private orderByTxn(id: string, good: Good): Promise<boolean> {
     const order = { put: this.orderKeyOf(id), value: good };
     return this.takeFrom(good, [order]);
   }
@@ -158,9 +164,9 @@ export class ShopClient {
     );
   }
 
-  private async look(): Promise<void> {
+  private async audit(): Promise<void> {
     await this.perform('look', undefined, async () => {
-      const { seen, revision } = await look(this.client, this.settings.keyPrefix, this.optionsOfCall());
+      const { seen, revision } = await audit(this.client, this.settings.keyPrefix, this.optionsOfCall());
       if (this.settings.compacts && revision > keptRevisions && this.prng.chance(0.1)) {
         await this.client.compact(revision - keptRevisions, this.optionsOfCall());
       }
@@ -194,11 +200,11 @@ export async function orderWithin(
 }
 
 /** Reads the stock and the number of orders at one revision. */
-async function look(
+async function audit(
   client: KvorumClient,
   keyPrefix: string,
   options: CallOptions,
-): Promise<{ readonly seen: Shelves; readonly revision: number }> {
+): Promise<{ readonly seen: Inventory; readonly revision: number }> {
   const stock = client.range({ prefix: `${keyPrefix}stock/`, ...options });
   const left = (await stock.all()).map((entry) => Number(entry.text()));
   const revision = stock.revision ?? 0;
@@ -208,12 +214,12 @@ async function look(
 }
 
 /** Reads the final stock and orders, after the load has stopped. */
-export async function lookOnceMore(
+export async function readFinalInventory(
   client: KvorumClient,
   keyPrefix: string,
   signal: AbortSignal,
-): Promise<FinalShelves> {
-  const { seen } = await look(client, keyPrefix, { signal });
+): Promise<FinalInventory> {
+  const { seen } = await audit(client, keyPrefix, { signal });
   const prefix = `${keyPrefix}orders/`;
   const orders = await client.range({ prefix, keysOnly: true, signal }).all();
   return { ...seen, ids: orders.map(({ keyText }) => keyText.slice(prefix.length)) };

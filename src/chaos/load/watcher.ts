@@ -10,9 +10,9 @@ import {
   type WatchPosition,
 } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { readAgain } from '../credentials.js';
+import { reloadingTls } from '../credentials.js';
 import { pause, type RunClock } from '../clock.js';
-import type { WatchedRecord } from '../watched.js';
+import type { WatcherRecord } from '../watch-check.js';
 
 export interface WatcherSettings {
   readonly name: string;
@@ -22,26 +22,26 @@ export interface WatcherSettings {
   readonly keyPrefix: string;
 }
 
-const lifeMsMax = 10_000;
+const clientLifetimeMsMax = 10_000;
 /** How long it waits for the remaining events when the load ends. */
-const lastMsMax = 8_000;
+const drainMsMax = 8_000;
 /** The pause before a retry when the cluster does not respond. */
-const againMs = 200;
-const lookMs = 50;
+const retryMs = 200;
+const pollMs = 50;
 
 export class Watcher {
   private readonly settings: WatcherSettings;
   private readonly prng: Prng;
   private readonly clock: RunClock;
-  private readonly report: (record: WatchedRecord) => void;
+  private readonly report: (record: WatcherRecord) => void;
   private position: WatchPosition | undefined;
   /** Every event up to this revision has been read. */
-  private told = 0;
+  private readThrough = 0;
 
   constructor(
     settings: WatcherSettings,
     prng: Prng,
-    context: { readonly clock: RunClock; report(record: WatchedRecord): void },
+    context: { readonly clock: RunClock; report(record: WatcherRecord): void },
   ) {
     this.settings = settings;
     this.prng = prng;
@@ -52,30 +52,33 @@ export class Watcher {
   /** Resolves after `stopping` once it has caught up, or immediately after `giveUp`. */
   async run(stopping: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!stopping.aborted) {
-      await this.live(async (client) => {
+      await this.withClient(async (client) => {
         this.position ??= await this.begin(client, stopping);
-        const life = AbortSignal.any([stopping, AbortSignal.timeout(this.prng.integer(1, lifeMsMax))]);
-        await this.read(client, life);
+        const lifetime = AbortSignal.any([
+          stopping,
+          AbortSignal.timeout(this.prng.integer(1, clientLifetimeMsMax)),
+        ]);
+        await this.read(client, lifetime);
       });
     }
     if (this.position === undefined) return;
-    const last = AbortSignal.any([giveUp, AbortSignal.timeout(lastMsMax)]);
-    await this.live(async (client) => {
+    const last = AbortSignal.any([giveUp, AbortSignal.timeout(drainMsMax)]);
+    await this.withClient(async (client) => {
       const { revision } = await client.getWithRevision(this.settings.keyPrefix, { signal: last });
       await this.read(client, last, revision);
     });
-    this.report({ kind: 'ended', c: this.settings.name, rev: this.told });
+    this.report({ kind: 'ended', c: this.settings.name, rev: this.readThrough });
   }
 
   /** Runs `use` with a new client. An error from the cluster ends only that client. */
-  private async live(use: (client: KvorumClient) => Promise<void>): Promise<void> {
+  private async withClient(use: (client: KvorumClient) => Promise<void>): Promise<void> {
     const { endpoints, tls } = this.settings;
-    const client = await connect({ endpoints, tls: readAgain(tls), endpointsOnly: true, lazy: true });
+    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
     try {
       await use(client);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      await pause(againMs);
+      await pause(retryMs);
     } finally {
       await client.close();
     }
@@ -84,7 +87,7 @@ export class Watcher {
   private async begin(client: KvorumClient, signal: AbortSignal): Promise<WatchPosition> {
     const { name, keyPrefix } = this.settings;
     const { revision } = await client.getWithRevision(keyPrefix, { signal });
-    this.told = revision;
+    this.readThrough = revision;
     this.report({ kind: 'begun', c: name, rev: revision });
     return { revision };
   }
@@ -92,19 +95,19 @@ export class Watcher {
   /** Reads until the signal is aborted or every event up to `through` has arrived. */
   private async read(client: KvorumClient, signal: AbortSignal, through = Infinity): Promise<void> {
     const { keyPrefix: prefix } = this.settings;
-    if (this.told >= through) return;
+    if (this.readThrough >= through) return;
     const watch = client.watch({ prefix, startAfter: this.position, signal });
     // The latest revisions may belong to other keys, and then produce no event.
     const timer = setInterval(() => {
       if (watch.status.revision >= through) watch.close();
-    }, lookMs);
+    }, pollMs);
     try {
       for await (const batch of watch) {
         // As in a crash, events that arrived but were not read are lost.
         if (signal.aborted) return;
         this.take(batch);
       }
-      this.told = Math.max(this.told, through);
+      this.readThrough = Math.max(this.readThrough, through);
     } finally {
       clearInterval(timer);
     }
@@ -114,7 +117,7 @@ export class Watcher {
     const c = this.settings.name;
     const at = this.clock.nowNs();
     this.position = position;
-    if (!more) this.told = revision;
+    if (!more) this.readThrough = revision;
     if (kind === 'resync') {
       if (!more) this.report({ kind: 'gone', c, rev: revision });
       return;

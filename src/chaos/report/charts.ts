@@ -4,8 +4,8 @@
 
 import { assertNever } from '../../base/assert.js';
 import { finalClient, type ChaosEvidence } from '../run.js';
-import { isWrite, percentile } from './figures.js';
-import { counted, duration, grouped, moment } from '../words.js';
+import { isWrite, percentile } from './stats.js';
+import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
 import { escapeHtml } from './html.js';
 import { shortLabels } from './labels.js';
 import { faultKinds } from '../plan.js';
@@ -85,7 +85,7 @@ function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): s
   const shapes =
     `<path class="s-read" d="${area(reads)}"/><path class="s-write" d="${area(writes)}"/>` + unknown;
   const worst = bins.filter((bin) => bin.writes === 0).length;
-  const label = `Acknowledged operations per second, up to ${grouped(most)}; ${counted(worst, 'interval')} of ${duration(binMs)} without an acknowledged write`;
+  const label = `Acknowledged operations per second, up to ${formatNumber(most)}; ${formatCount(worst, 'interval')} of ${formatDuration(binMs)} without an acknowledged write`;
   return figure({
     title: 'Throughput',
     legend: [
@@ -97,7 +97,7 @@ function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): s
     evidence,
     totalMs,
     shapes,
-    marks: [0, top / 2, top].map((value) => [1 - value / top, grouped(value)]),
+    marks: [0, top / 2, top].map((value) => [1 - value / top, formatNumber(value)]),
   });
 }
 
@@ -116,7 +116,7 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
     `<path class="s-max" d="${line(1)}"/><path class="s-p99" d="${line(0.99)}"/>` +
     `<path class="s-p50" d="${line(0.5)}"/>`;
   const marks = Array.from({ length: decades - bottom + 1 }, (_, index): [number, string] => {
-    return [1 - index / (decades - bottom), duration(10 ** (bottom + index))];
+    return [1 - index / (decades - bottom), formatDuration(10 ** (bottom + index))];
   });
   return figure({
     title: 'Latency',
@@ -125,7 +125,7 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
       ['p99', '99th percentile'],
       ['max', 'maximum'],
     ],
-    label: `Latency of successful operations on a logarithmic scale; the slowest took ${duration(most)}`,
+    label: `Latency of successful operations on a logarithmic scale; the slowest took ${formatDuration(most)}`,
     evidence,
     totalMs,
     shapes,
@@ -155,7 +155,13 @@ function leaders(evidence: ChaosEvidence): string {
     });
   const names = leaderships.map(({ node }) => node);
   const led = leaderships.map(({ node, term, fromNs, toNs }) =>
-    bar('s-leader', node, fromNs, toNs, `${node} leads in term ${term}, ${duration((toNs - fromNs) / 1e6)}`),
+    bar(
+      's-leader',
+      node,
+      fromNs,
+      toNs,
+      `${node} leads in term ${term}, ${formatDuration((toNs - fromNs) / 1e6)}`,
+    ),
   );
   return figure({
     title: 'Leaders by term',
@@ -164,7 +170,7 @@ function leaders(evidence: ChaosEvidence): string {
       ['other', 'candidate, recovering or catching up'],
       ['down', 'no response'],
     ],
-    label: `${counted(leaderships.length, 'term')} with a leader: ${names.join(', ')}`,
+    label: `${formatCount(leaderships.length, 'term')} with a leader: ${names.join(', ')}`,
     evidence,
     totalMs,
     shapes: away.join('') + led.join(''),
@@ -191,12 +197,12 @@ function figure({ title, legend, label, evidence, totalMs, shapes, marks }: Figu
     .map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`)
     .join('');
   const ticks = timeTicks(totalMs).map(
-    (ms) => `<span style="left:${percent(ms / totalMs)}">${moment(ms)}</span>`,
+    (ms) => `<span style="left:${percent(ms / totalMs)}">${formatRunTime(ms)}</span>`,
   );
   const sides = marks.map(
-    ([share, words]) => `<span style="top:${percent(share)}">${escapeHtml(words)}</span>`,
+    ([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`,
   );
-  const keys = legend.map(([type, words]) => `<li><i class="key k-${type}"></i>${escapeHtml(words)}</li>`);
+  const keys = legend.map(([type, text]) => `<li><i class="key k-${type}"></i>${escapeHtml(text)}</li>`);
   return `<figure class="chart">
 <figcaption><h3>${escapeHtml(title)}</h3><ul class="legend">${keys.join('')}</ul></figcaption>
 <div class="plot"><div class="side" aria-hidden="true">${sides.join('')}</div>
@@ -208,10 +214,10 @@ ${faultBands(evidence, totalMs)}${grid}${shapes}</svg>
 function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): string {
   return faults
     .filter(({ done }) => done === 'done')
-    .map(({ kind, words, fromNs, toNs }) => {
+    .map(({ kind, words: text, fromNs, toNs }) => {
       const left = ((fromNs - loadFromNs) / 1e6 / totalMs) * width;
       const wide = Math.max(1.5, ((toNs - fromNs) / 1e6 / totalMs) * width);
-      const title = escapeHtml(`${kind}: ${words}`);
+      const title = escapeHtml(`${kind}: ${text}`);
       const place = `x="${round(left)}" y="0" width="${round(wide)}" height="${height}"`;
       return `<rect class="band g-${faultKinds[kind].group}" ${place}><title>${title}</title></rect>`;
     })

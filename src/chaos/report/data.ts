@@ -23,22 +23,29 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
   const { loadFromNs, loadToNs, endNs } = evidence;
   const ms = (ns: number): number => Math.round((ns - loadFromNs) / 1e3) / 1e3;
   const nodes = [...new Set(evidence.phases.map(({ node }) => node))].sort();
-  const thinning = thinningOf(evidence.operations);
-  const lanes = lanesOf(evidence.operations, thinning, proof);
+  const sampling = samplingOf(evidence.operations);
+  const lanes = lanesOf(evidence.operations, sampling, proof);
   const keys = [...new Set([...lanes.values()].flat().map(({ k }) => k))];
   return {
     endMs: ms(endNs),
     loadEndMs: ms(loadToNs),
     clients: [...lanes.keys()],
-    keys: withoutCommonFolder(keys),
+    keys: withoutCommonPrefix(keys),
     nodes,
     nodeLabels: shortLabels(nodes),
     operations: encode(evidence, lanes, keys, proof),
-    ...thinning,
+    ...sampling,
     faults: evidence.faults
       .filter(({ done }) => done === 'done')
-      .map(({ id, kind, words, fromNs, toNs }) => {
-        return { id, kind, group: faultKinds[kind].group, words, from: ms(fromNs), to: ms(toNs) };
+      .map(({ id, kind, words: description, fromNs, toNs }) => {
+        return {
+          id,
+          kind,
+          group: faultKinds[kind].group,
+          words: description,
+          from: ms(fromNs),
+          to: ms(toNs),
+        };
       }),
     phases: evidence.phases.map(({ node, condition, term, fromNs, toNs }) => {
       return [nodes.indexOf(node), condition, term, ms(fromNs), ms(toNs)] as const;
@@ -47,7 +54,7 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
 }
 
 /** A sentence about the sampling, with a leading space. Empty if every operation is shown. */
-export function leftOutWords({ oneIn, othersOneIn }: Thinning): string {
+export function samplingNote({ oneIn, othersOneIn }: Sampling): string {
   const shown = [
     ...(oneIn === 1 ? [] : [`one in ${oneIn} successful operations`]),
     ...(othersOneIn === 1 ? [] : [`one in ${othersOneIn} operations that failed or have an unknown outcome`]),
@@ -55,21 +62,21 @@ export function leftOutWords({ oneIn, othersOneIn }: Thinning): string {
   return shown.length === 0 ? '' : ` It shows ${shown.join(' and ')}; history.jsonl has them all.`;
 }
 
-type Thinning = Pick<TimelineData, 'oneIn' | 'othersOneIn'>;
+type Sampling = Pick<TimelineData, 'oneIn' | 'othersOneIn'>;
 
 /**
  * Failed and unknown operations are more informative, so they are sampled only if they would crowd out the
  * successful ones.
  */
-function thinningOf(operations: readonly HistoryOperation[]): Thinning {
+function samplingOf(operations: readonly HistoryOperation[]): Sampling {
   const plain = operations.filter(({ out }) => out.st === 'ok').length;
   const others = operations.length - plain;
   const othersOneIn = oneInFor(others, operationsMax - Math.min(plain, successesMin));
   return { oneIn: oneInFor(plain, operationsMax - Math.ceil(others / othersOneIn)), othersOneIn };
 }
 
-function oneInFor(count: number, room: number): number {
-  return Math.max(1, Math.ceil(count / Math.max(1, room)));
+function oneInFor(count: number, capacity: number): number {
+  return Math.max(1, Math.ceil(count / Math.max(1, capacity)));
 }
 
 /**
@@ -77,7 +84,7 @@ function oneInFor(count: number, room: number): number {
  */
 function lanesOf(
   operations: readonly HistoryOperation[],
-  { oneIn, othersOneIn }: Thinning,
+  { oneIn, othersOneIn }: Sampling,
   proof: ReadonlySet<HistoryOperation>,
 ): Map<string, HistoryOperation[]> {
   const byClient = new Map<string, HistoryOperation[]>();
@@ -130,7 +137,7 @@ function encode(
 }
 
 /** Strips the common key prefix: `chaos/x/3/1` and `chaos/x/4/2` become `3/1` and `4/2`. */
-function withoutCommonFolder(keys: readonly string[]): string[] {
+function withoutCommonPrefix(keys: readonly string[]): string[] {
   let common = keys[0] ?? '';
   for (const key of keys) while (!key.startsWith(common)) common = common.slice(0, -1);
   const start = common.lastIndexOf('/') + 1;

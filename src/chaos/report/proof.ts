@@ -4,7 +4,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { quote } from '../../sim/history/file.js';
-import { duration } from '../words.js';
+import { formatDuration } from '../format.js';
 import { escapeHtml } from './html.js';
 import { finalClient } from '../run.js';
 import { linearizableName, type Check } from '../verdict.js';
@@ -17,7 +17,7 @@ export function renderProofs(checks: readonly Check[], loadFromNs: number): stri
     .join('\n');
 }
 
-function renderProof({ name, words, proof }: Check, loadFromNs: number): string {
+function renderProof({ name, words: description, proof }: Check, loadFromNs: number): string {
   const byCall = [...proof].sort((a, b) => a.call - b.call);
   const from = Math.min(...byCall.map(({ call }) => call));
   const to = Math.max(...byCall.map(({ call, ret }) => ret ?? call), from + 1);
@@ -26,8 +26,8 @@ function renderProof({ name, words, proof }: Check, loadFromNs: number): string 
   const rows = byCall.map((operation) => renderRow(operation, loadFromNs));
   const show = `data-show="${ms(from).toFixed(3)} ${ms(to).toFixed(3)}"`;
   return `<section aria-label="Proof"><h2>Proof: ${escapeHtml(name)}</h2>
-<p>${escapeHtml(words)}</p>
-<p>${enough(name, byCall.length)} A bar runs from the request to the response.
+<p>${escapeHtml(description)}</p>
+<p>${describeProofSize(name, byCall.length)} A bar runs from the request to the response.
 <button type="button" ${show}>Show in the timeline</button></p>
 <ol class="order">${bars.join('')}</ol>
 <div class="scroll"><table><thead><tr><th>Client</th><th>Request</th><th>Response</th>
@@ -35,7 +35,7 @@ function renderProof({ name, words, proof }: Check, loadFromNs: number): string 
 <tbody>${rows.join('')}</tbody></table></div></section>`;
 }
 
-function enough(name: string, count: number): string {
+function describeProofSize(name: string, count: number): string {
   if (count === 1) return 'This operation alone proves the violation.';
   const minimal = name === linearizableName ? ': without any one of them, the rest are linearizable' : '';
   return `These ${count} operations prove the violation${minimal}.`;
@@ -47,31 +47,31 @@ function renderBar(operation: HistoryOperation, from: number, to: number): strin
   const left = share(call);
   const wide = Math.max(0.4, (ret === null ? 98 : share(ret)) - left);
   const type = out.st === 'unknown' ? 'k-unknown' : operation.op === 'get' ? 'k-down' : 'k-write';
-  const words = escapeHtml(`${c}: ${asked(operation)} → ${answered(operation)}`);
-  return `<li><span>${words}</span><i class="${type}" style="left:${left}%;width:${wide}%"></i></li>`;
+  const description = escapeHtml(`${c}: ${describeRequest(operation)} → ${describeResponse(operation)}`);
+  return `<li><span>${description}</span><i class="${type}" style="left:${left}%;width:${wide}%"></i></li>`;
 }
 
 function renderRow(operation: HistoryOperation, loadFromNs: number): string {
   const { c, call, ret } = operation;
-  const took = ret === null ? 'no response' : duration((ret - call) / 1e6);
+  const took = ret === null ? 'no response' : formatDuration((ret - call) / 1e6);
   return `<tr><td>${escapeHtml(c === finalClient ? 'final read' : c)}</td>
-<td class="wide mono">${escapeHtml(asked(operation))}</td>
-<td class="wide mono">${escapeHtml(answered(operation))}</td>
+<td class="wide mono">${escapeHtml(describeRequest(operation))}</td>
+<td class="wide mono">${escapeHtml(describeResponse(operation))}</td>
 <td class="number">${((call - loadFromNs) / 1e9).toFixed(6)} s</td><td class="number">${took}</td></tr>`;
 }
 
 /** Describes the request. */
-function asked({ op, k, v, exp }: HistoryOperation): string {
+function describeRequest({ op, k, v, exp }: HistoryOperation): string {
   const key = quote(k);
   switch (op) {
     case 'get':
       return `get ${key}`;
     case 'put':
-      return `put ${key} = ${valueWords(v)}`;
+      return `put ${key} = ${describeValue(v)}`;
     case 'delete':
       return `delete ${key}`;
     case 'cas':
-      return `${v === null ? `delete ${key}` : `put ${key} = ${valueWords(v)}`}, if it is ${valueWords(exp)}`;
+      return `${v === null ? `delete ${key}` : `put ${key} = ${describeValue(v)}`}, if it is ${describeValue(exp)}`;
     case 'txn':
       return `transaction on ${key}`;
     default:
@@ -80,16 +80,16 @@ function asked({ op, k, v, exp }: HistoryOperation): string {
 }
 
 /** Describes the response. */
-function answered({ op, out }: HistoryOperation): string {
+function describeResponse({ op, out }: HistoryOperation): string {
   const revision = out.rev === undefined ? '' : ` at revision ${out.rev}`;
   if (out.st === 'unknown') return 'unknown: it may have been applied';
   if (out.v !== undefined)
-    return `${op === 'cas' ? 'condition failed, the value is ' : ''}${valueWords(out.v)}${revision}`;
+    return `${op === 'cas' ? 'condition failed, the value is ' : ''}${describeValue(out.v)}${revision}`;
   if (out.st === 'fail') return 'rejected, not applied';
   if (op === 'delete' && out.n === 0) return `nothing to delete${revision}`;
   return `done${revision}`;
 }
 
-function valueWords(value: string | null | undefined): string {
+function describeValue(value: string | null | undefined): string {
   return value === null || value === undefined ? 'absent' : quote(value);
 }

@@ -4,26 +4,26 @@
 
 import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
-import { figuresOf, type ChaosFigures } from './figures.js';
-import { counted, duration, grouped, moment } from '../words.js';
+import { statsOf, type ChaosStats } from './stats.js';
+import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
 import { escapeHtml, scriptJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
 import { faultKinds } from '../plan.js';
 import { renderCharts } from './charts.js';
-import { leftOutWords, timelineData } from './data.js';
+import { samplingNote, timelineData } from './data.js';
 import { renderProofs } from './proof.js';
 import type { TimelineData } from './timeline-format.js';
 import { reportStyle } from './style.js';
-import { renderTested } from './tested.js';
+import { renderCoverage } from './coverage.js';
 import type { ChaosEvidence } from '../run.js';
-import type { Tested } from '../tested.js';
+import type { Coverage } from '../coverage.js';
 import type { Check, CheckResult, Verdict } from '../verdict.js';
 
 /** The content security policy allows only inline style and script. */
 const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string {
-  const figures = figuresOf(evidence);
+  const stats = statsOf(evidence);
   const data = timelineData(evidence, new Set(verdict.checks.flatMap(({ proof }) => proof)));
   return `<!doctype html>
 <html lang="en">
@@ -35,15 +35,15 @@ export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string 
 <style>${reportStyle}</style>
 </head>
 <body><main>
-${renderHead(evidence, verdict, figures)}
+${renderHead(evidence, verdict, stats)}
 ${renderProofs(verdict.checks, evidence.loadFromNs)}
 ${renderTimeline(data, verdict)}
 <section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>
-${renderTested(verdict.tested, figures, evidence.loadFromNs)}
+${renderCoverage(verdict.tested, stats, evidence.loadFromNs)}
 <section aria-label="Checks"><h2>What was checked</h2><ul class="checks">
 ${verdict.checks.map(renderCheck).join('\n')}</ul></section>
-${renderFaults(evidence, figures)}
-${renderAgain(evidence)}
+${renderFaults(evidence, stats)}
+${renderFooter(evidence)}
 </main>
 <script type="application/json" id="timeline-data">${scriptJson(data)}</script>
 <script type="module">${readFileSync(new URL('timeline.js', import.meta.url), 'utf8')}</script>
@@ -61,38 +61,38 @@ const signs: Readonly<
   interrupted: { sign: '–', words: 'interrupted' },
 };
 
-function renderHead(evidence: ChaosEvidence, verdict: Verdict, figures: ChaosFigures): string {
+function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
   const { plan } = evidence;
   const { tested } = verdict;
-  const isPoor = verdict.result === 'holds' && !tested.isEnough;
-  const { sign, words } = isPoor
+  const hasLowCoverage = verdict.result === 'holds' && !tested.isEnough;
+  const { sign, words: description } = hasLowCoverage
     ? { sign: '–', words: 'passed, but little was tested' }
     : signs[verdict.result];
   return `<header>
-<p class="brand">kvorum chaos · ${counted(plan.nodes, 'node')} · seed ${plan.seed}</p>
-<div class="verdict ${isPoor ? 'undecided' : verdict.result}">
-<p class="sign">${sign} ${escapeHtml(words)}</p>
+<p class="brand">kvorum chaos · ${formatCount(plan.nodes, 'node')} · seed ${plan.seed}</p>
+<div class="verdict ${hasLowCoverage ? 'undecided' : verdict.result}">
+<p class="sign">${sign} ${escapeHtml(description)}</p>
 <h1>${escapeHtml(verdict.words)}</h1>
-<p>${escapeHtml(storyOf(evidence, figures))}</p>
+<p>${escapeHtml(summaryOf(evidence, stats))}</p>
 </div>
 <div class="verdict ${tested.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(tested.words)}</p></div>
-<dl class="facts">${facts(evidence, figures, tested).map(renderFact).join('')}</dl>
+<dl class="facts">${facts(evidence, stats, tested).map(renderFact).join('')}</dl>
 </header>`;
 }
 
 /** Summarizes the run in a few sentences. */
-function storyOf({ plan, convergence }: ChaosEvidence, figures: ChaosFigures): string {
+function summaryOf({ plan, convergence }: ChaosEvidence, stats: ChaosStats): string {
   const load =
-    figures.loadSeconds === 0
+    stats.loadSeconds === 0
       ? 'The load had not begun when the run ended.'
-      : `${counted(figures.clients, 'client')} wrote, read and deleted a few shared keys on a ${plan.nodes}-node cluster for ${duration(figures.loadSeconds * 1_000)} while faults were injected.`;
+      : `${formatCount(stats.clients, 'client')} wrote, read and deleted a few shared keys on a ${plan.nodes}-node cluster for ${formatDuration(stats.loadSeconds * 1_000)} while faults were injected.`;
   return `${load} ${endingOf(convergence)}`;
 }
 
 function endingOf(convergence: ChaosEvidence['convergence']): string {
   switch (convergence.kind) {
     case 'converged': {
-      const after = duration(convergence.afterMs);
+      const after = formatDuration(convergence.afterMs);
       return `All faults were then healed, and the nodes converged ${after} later.`;
     }
     case 'not':
@@ -108,37 +108,41 @@ type Fact = readonly [name: string, value: string, more: string];
 
 function facts(
   { loadFromNs }: ChaosEvidence,
-  figures: ChaosFigures,
-  { leaderChanges, unexplainedLeaderChanges }: Tested,
+  stats: ChaosStats,
+  { leaderChanges, unexplainedLeaderChanges }: Coverage,
 ): Fact[] {
-  const { ok, failed, unknown, longestGapMs, longestGapAtNs } = figures;
-  const rate = figures.operations / Math.max(1, figures.loadSeconds);
+  const { ok, failed, unknown, longestGapMs, longestGapAtNs } = stats;
+  const rate = stats.operations / Math.max(1, stats.loadSeconds);
   return [
     [
       'operations',
-      grouped(figures.operations),
-      `${grouped(rate)} per second, ${counted(figures.keys, 'key')}`,
+      formatNumber(stats.operations),
+      `${formatNumber(rate)} per second, ${formatCount(stats.keys, 'key')}`,
     ],
-    ['acknowledged', grouped(ok), `${grouped(figures.acknowledgedWrites)} of them writes`],
-    ['outcome unknown', grouped(unknown), 'checked as both applied and not applied'],
-    ['failed', grouped(failed), 'rejected, or a condition was false'],
-    ['faults', grouped(figures.faultsDone), skippedWords(figures.faultsSkipped)],
+    ['acknowledged', formatNumber(ok), `${formatNumber(stats.acknowledgedWrites)} of them writes`],
+    ['outcome unknown', formatNumber(unknown), 'checked as both applied and not applied'],
+    ['failed', formatNumber(failed), 'rejected, or a condition was false'],
+    ['faults', formatNumber(stats.faultsDone), describeSkipped(stats.faultsSkipped)],
     [
       'longest write outage',
-      duration(longestGapMs),
-      `starting at ${moment((longestGapAtNs - loadFromNs) / 1e6)}`,
+      formatDuration(longestGapMs),
+      `starting at ${formatRunTime((longestGapAtNs - loadFromNs) / 1e6)}`,
     ],
     [
       'leader changes',
-      grouped(leaderChanges.length),
-      `${grouped(unexplainedLeaderChanges)} not explained by a fault`,
+      formatNumber(leaderChanges.length),
+      `${formatNumber(unexplainedLeaderChanges)} not explained by a fault`,
     ],
-    ['median latency', duration(figures.latencyMsP50), `99th percentile ${duration(figures.latencyMsP99)}`],
+    [
+      'median latency',
+      formatDuration(stats.latencyMsP50),
+      `99th percentile ${formatDuration(stats.latencyMsP99)}`,
+    ],
   ];
 }
 
-function skippedWords(count: number): string {
-  return count === 0 ? 'none skipped' : `${grouped(count)} more skipped`;
+function describeSkipped(count: number): string {
+  return count === 0 ? 'none skipped' : `${formatNumber(count)} more skipped`;
 }
 
 function renderFact([name, value, more]: Fact): string {
@@ -146,15 +150,15 @@ function renderFact([name, value, more]: Fact): string {
 <dd>${escapeHtml(value)}<small>${escapeHtml(more)}</small></dd></div>`;
 }
 
-function renderCheck({ name, result, words }: Check): string {
+function renderCheck({ name, result, words: description }: Check): string {
   const { sign } = signs[result];
   return `<li class="${result}"><b><span>${sign}</span>${escapeHtml(name)}</b>
-<p>${escapeHtml(words)}</p></li>`;
+<p>${escapeHtml(description)}</p></li>`;
 }
 
 function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const { clients, nodes } = data;
-  const left = leftOutWords(data);
+  const left = samplingNote(data);
   const isProven = checks.some(({ proof }) => proof.length > 0);
   const proof: [string, string][] = isProven ? [['k-proof', 'part of the proof']] : [];
   const keys: [string, string][] = [
@@ -168,8 +172,10 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
     ['g-clients', 'client links'],
     ['g-disk', 'disk'],
   ];
-  const legend = keys.map(([type, words]) => `<li><i class="key ${type}"></i>${words}</li>`).join('');
-  const what = `${counted(nodes.length, 'node')} and ${counted(clients.length, 'client')}`;
+  const legend = keys
+    .map(([type, description]) => `<li><i class="key ${type}"></i>${description}</li>`)
+    .join('');
+  const what = `${formatCount(nodes.length, 'node')} and ${formatCount(clients.length, 'client')}`;
   const label = `Timeline of faults, ${what}`;
   return `<section aria-label="Timeline"><h2>Timeline</h2>
 <p>The timeline has rows for the faults, the state of each node, and the operations of each client.${left} Drag or use the arrow keys to pan. To zoom, pinch, scroll with Ctrl held, or press + and −.</p>
@@ -182,13 +188,13 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
 <ul class="legend">${legend}</ul></section>`;
 }
 
-function renderFaults({ faults, loadFromNs }: ChaosEvidence, figures: ChaosFigures): string {
-  const counts = figures.faultsByKind.map(([kind, count]) => {
-    const words = kind in faultKinds ? faultKinds[kind as keyof typeof faultKinds].words : '';
-    return `<li title="${escapeHtml(words)}">${escapeHtml(kind)} <b>${count}</b></li>`;
+function renderFaults({ faults, loadFromNs }: ChaosEvidence, stats: ChaosStats): string {
+  const counts = stats.faultsByKind.map(([kind, count]) => {
+    const description = kind in faultKinds ? faultKinds[kind as keyof typeof faultKinds].words : '';
+    return `<li title="${escapeHtml(description)}">${escapeHtml(kind)} <b>${count}</b></li>`;
   });
   const rows = [...faults].sort((a, b) => a.fromNs - b.fromNs).map((fault) => renderFault(fault, loadFromNs));
-  return `<section aria-label="Faults"><h2>${counted(figures.faultsDone, 'fault')}</h2>
+  return `<section aria-label="Faults"><h2>${formatCount(stats.faultsDone, 'fault')}</h2>
 <ul class="counts">${counts.join('')}</ul>
 <details><summary>All faults</summary><div class="scroll"><table><thead><tr>
 <th class="number">Start</th><th>Fault</th><th>Description</th><th class="number">Duration</th><th></th>
@@ -196,23 +202,26 @@ function renderFaults({ faults, loadFromNs }: ChaosEvidence, figures: ChaosFigur
 <tbody>${rows.join('\n')}</tbody></table></div></details></section>`;
 }
 
-function renderFault({ kind, words, fromNs, toNs, done }: FaultRecord, loadFromNs: number): string {
+function renderFault(
+  { kind, words: description, fromNs, toNs, done }: FaultRecord,
+  loadFromNs: number,
+): string {
   const [from, to] = [(fromNs - loadFromNs) / 1e6, (toNs - loadFromNs) / 1e6];
   const button = `<button type="button" data-show="${from.toFixed(1)} ${to.toFixed(1)}">show</button>`;
   const type = done === 'done' ? '' : ' class="skippedrow"';
-  const what = `${done === 'done' ? '' : 'skipped: '}${words}`;
-  return `<tr${type}><td class="number">${moment(from)}</td><td>${escapeHtml(kind)}</td>
-<td class="wide">${escapeHtml(what)}</td><td class="number">${duration(to - from)}</td>
+  const what = `${done === 'done' ? '' : 'skipped: '}${description}`;
+  return `<tr${type}><td class="number">${formatRunTime(from)}</td><td>${escapeHtml(kind)}</td>
+<td class="wide">${escapeHtml(what)}</td><td class="number">${formatDuration(to - from)}</td>
 <td>${done === 'done' ? button : ''}</td></tr>`;
 }
 
-function renderAgain({ plan, clients, keys }: ChaosEvidence): string {
+function renderFooter({ plan, clients, keys }: ChaosEvidence): string {
   const kinds = [...new Set(plan.faults.map(({ kind }) => kind))];
   const command =
     `kvorum chaos --seed ${plan.seed} --nodes ${plan.nodes} ` +
     `--seconds ${Math.round(plan.durationMs / 1_000)} --clients ${clients} --keys ${keys}`;
   return `<footer><h2>Repeat this run</h2>
-<p>The same seed plans the same ${counted(plan.faults.length, 'fault')} of ${counted(kinds.length, 'kind')} at
+<p>The same seed plans the same ${formatCount(plan.faults.length, 'fault')} of ${formatCount(kinds.length, 'kind')} at
 the same times. The processes are real, so the results differ from run to run.</p>
 <pre><code>${escapeHtml(command)}</code></pre>
 <p>Other files in this directory: history.jsonl (one operation per line, for other checkers), faults.jsonl (the injected faults), plan.json (the planned faults), verdict.json (this verdict as JSON) and logs (the log of each node).</p></footer>`;

@@ -19,7 +19,7 @@ export function clusterOf({ clusterName, clusterId }: BackupHeader): string {
 }
 
 /** The backup's metadata as a two-column table. */
-export function factsOf({ bytes, header, totals }: ReadBackup, nowMs: number): string[] {
+export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from =
     source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;

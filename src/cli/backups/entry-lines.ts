@@ -13,8 +13,8 @@ export interface EntryLine {
 }
 
 /** An error in a line. Columns count from 1. */
-export class LineFault extends Error {
-  override readonly name = 'LineFault';
+export class LineError extends Error {
+  override readonly name = 'LineError';
   readonly column: number;
 
   constructor(column: number, message: string) {
@@ -46,12 +46,12 @@ const space = /[ \t\r]*/y;
 const text = /"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*"/y;
 const scalar = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
-/** Throws `LineFault`. */
+/** Throws `LineError`. */
 export function parseEntryLine(line: string): EntryLine {
   const fields = new LineReader(line).fields();
   const modRevision = fields.get('modRevision');
   if (modRevision !== undefined && !isRevision(modRevision.value)) {
-    throw new LineFault(modRevision.column, 'modRevision must be a whole number of at least 1');
+    throw new LineError(modRevision.column, 'modRevision must be a whole number of at least 1');
   }
   return {
     key: bytesOf(fields, 'key', (bytes) => keyOf(bytes)),
@@ -70,26 +70,26 @@ function bytesOf(
   name: 'key' | 'value',
   check: (bytes: Uint8Array) => unknown,
 ): Uint8Array {
-  const [plain, packed] = [fields.get(name), fields.get(`${name}Base64`)];
-  const field = plain ?? packed;
+  const [plain, encoded] = [fields.get(name), fields.get(`${name}Base64`)];
+  const field = plain ?? encoded;
   if (field === undefined) {
-    throw new LineFault(1, `missing "${name}": give text in "${name}" or base64 in "${name}Base64"`);
+    throw new LineError(1, `missing "${name}": give text in "${name}" or base64 in "${name}Base64"`);
   }
-  if (plain !== undefined && packed !== undefined) {
-    throw new LineFault(packed.column, `duplicate field "${name}"`);
+  if (plain !== undefined && encoded !== undefined) {
+    throw new LineError(encoded.column, `duplicate field "${name}"`);
   }
   const { value, column } = field;
-  if (typeof value !== 'string') throw new LineFault(column, `the ${name} must be text`);
-  if (/\p{Surrogate}/u.test(value)) throw new LineFault(column, `the ${name} contains an unpaired surrogate`);
-  const bytes = Buffer.from(value, packed === undefined ? 'utf8' : 'base64');
-  if (packed !== undefined && bytes.toString('base64').replace(/=+$/, '') !== value.replace(/=+$/, '')) {
-    throw new LineFault(column, `"${name}Base64" is not valid base64`);
+  if (typeof value !== 'string') throw new LineError(column, `the ${name} must be text`);
+  if (/\p{Surrogate}/u.test(value)) throw new LineError(column, `the ${name} contains an unpaired surrogate`);
+  const bytes = Buffer.from(value, encoded === undefined ? 'utf8' : 'base64');
+  if (encoded !== undefined && bytes.toString('base64').replace(/=+$/, '') !== value.replace(/=+$/, '')) {
+    throw new LineError(column, `"${name}Base64" is not valid base64`);
   }
   try {
     check(bytes);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    throw new LineFault(column, error.message);
+    throw new LineError(column, error.message);
   }
   return bytes;
 }
@@ -111,12 +111,12 @@ class LineReader {
       const { value: given, column } = this.value('a name in quotes');
       const name = fieldNames.find((known) => known === given);
       if (name === undefined) {
-        throw new LineFault(
+        throw new LineError(
           column,
           `unknown field ${JSON.stringify(given)}; the fields are ${fieldNames.join(', ')}`,
         );
       }
-      if (fields.has(name)) throw new LineFault(column, `duplicate field "${name}"`);
+      if (fields.has(name)) throw new LineError(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
       fields.set(name, this.value('text in quotes, or a number'));
     } while (this.next(','));
@@ -156,11 +156,11 @@ class LineReader {
     return found;
   }
 
-  private fault(expected: string): LineFault {
+  private fault(expected: string): LineError {
     const found =
       this.at < this.line.length
         ? JSON.stringify(this.line.slice(this.at, this.at + 10))
         : 'the end of the line';
-    return new LineFault(this.at + 1, `expected ${expected}, found ${found}`);
+    return new LineError(this.at + 1, `expected ${expected}, found ${found}`);
   }
 }

@@ -2,8 +2,8 @@
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { jsonOf } from '../terminal/escapes.js';
-import { bytesToJson, needWholeOutput, say, writeData } from '../terminal/output.js';
-import { WholeFile } from './whole-file.js';
+import { bytesToJson, requireCompleteOutput, printMessage, writeData } from '../terminal/output.js';
+import { AtomicFile } from './atomic-file.js';
 
 export interface ExportOptions {
   readonly range: RangeSelection | undefined;
@@ -22,9 +22,9 @@ const pieceLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
   const { range, revision, leased, file, json, timeoutMs, signal } = options;
-  needWholeOutput();
+  requireCompleteOutput();
   const entries = client.range({ ...range, revision, timeoutMs, signal });
-  const target = file === undefined || file === '-' ? undefined : await WholeFile.create(file);
+  const target = file === undefined || file === '-' ? undefined : await AtomicFile.create(file);
   const write = (lines: string): Promise<void> => target?.write(Buffer.from(lines)) ?? writeData(lines);
   let [written, left] = [0, 0];
   try {
@@ -47,9 +47,9 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
     throw error;
   }
   const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
-  if (json) return say(jsonOf(facts));
+  if (json) return printMessage(jsonOf(facts));
   const others = left === 0 ? '' : `; skipped ${left} attached to a lease (--leased includes them)`;
-  say(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
+  printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 
 function lineOf({ key, value, modRevision }: Entry): string {

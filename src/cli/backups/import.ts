@@ -7,10 +7,10 @@ import { addAbortSignal } from 'node:stream';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { escapeKey } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { say, writeJson, writeLine } from '../terminal/output.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
-import { LineFault, parseEntryLine, type EntryLine } from './entry-lines.js';
-import { raiseOrWarn } from './raise.js';
+import { LineError, parseEntryLine, type EntryLine } from './entry-lines.js';
+import { raiseOrWarn } from './raise-revision.js';
 import { linesOf } from './text-lines.js';
 
 export interface ImportOptions {
@@ -33,7 +33,7 @@ interface NumberedLine extends EntryLine {
 const batchKeysMax = 500;
 const batchBytesMax = 524_288;
 /** Maximum attempts for a batch whose outcome is unknown. */
-const unknownMax = 10;
+const attemptsMax = 10;
 
 interface Counts {
   written: number;
@@ -70,15 +70,15 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
     }
   } catch (error) {
     progress?.end();
-    if (through > 0 && !json) say(`stopped after line ${through}: run the same command to resume`);
+    if (through > 0 && !json) printMessage(`stopped after line ${through}: run the same command to resume`);
     throw error;
   } finally {
     progress?.end();
   }
   // For a pipe, the newest revision is known only at the end.
-  if (raised.warning !== undefined) say(raised.warning);
+  if (raised.warning !== undefined) printMessage(raised.warning);
   if (json) await writeJson(counts);
-  else await writeLine(wordsOf(counts, only));
+  else await writeLine(summaryOf(counts, only));
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
 }
 
@@ -98,11 +98,11 @@ async function raiseTo(client: KvorumClient, wanted: number, options: ImportOpti
   const warning = await raiseOrWarn(client, wanted, { timeoutMs, signal });
   if (warning !== undefined) return { reached: wanted, warning };
   const after = await current();
-  if (!json) say(`raised the revision from ${before} to ${after}, past the export's ${wanted}`);
+  if (!json) printMessage(`raised the revision from ${before} to ${after}, past the export's ${wanted}`);
   return { reached: after };
 }
 
-function wordsOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
+function summaryOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
   const why = only === 'absent' ? 'a different value exists' : 'written since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} had their value already${others}`;
@@ -147,12 +147,12 @@ async function writeBatch(
       counts.written += done.written;
       counts.same += done.same;
       counts.left += done.left;
-      if (!json) for (const key of done.leftKeys) say(`skipped: ${escapeKey(key)}`);
+      if (!json) for (const key of done.leftKeys) printMessage(`skipped: ${escapeKey(key)}`);
       return;
     } catch (error) {
       // A retry is safe: it reads the keys again and skips those that were written.
       const isUnknown = KvorumError.is(error) && error.outcome === 'unknown' && !signal.aborted;
-      if (!isUnknown || time >= unknownMax) throw error;
+      if (!isUnknown || time >= attemptsMax) throw error;
     }
   }
 }
@@ -187,11 +187,11 @@ async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator
     try {
       const entry = parseEntryLine(line);
       if (only === 'unchanged' && entry.modRevision === undefined) {
-        throw new LineFault(1, 'missing "modRevision", which --if-unchanged requires');
+        throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
       }
       yield { ...entry, number };
     } catch (error) {
-      if (!(error instanceof LineFault)) throw error;
+      if (!(error instanceof LineError)) throw error;
       throw new UsageError(`${name}, line ${number}, column ${error.column}: ${error.message}`);
     }
   }

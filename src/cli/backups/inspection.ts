@@ -7,10 +7,10 @@ import { BackupDecoder } from '../../backup/decoder.js';
 import { KvorumError } from '../../client/index.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
-import { formatBytes, say, writeJson, writeLine } from '../terminal/output.js';
+import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { ranked, rankingLines } from './ranking.js';
-import { backupToJson, factsOf, type ReadBackup } from './description.js';
+import { backupToJson, metadataLines, type ReadBackup } from './description.js';
 
 export interface InspectFlags {
   readonly json?: boolean;
@@ -37,26 +37,28 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
     } catch (error) {
       // Continue with the other files: one of them may be the backup that is needed.
       if (files.length === 1 || !KvorumError.is(error)) throw error;
-      say(`error: ${error.message}`);
+      printMessage(`error: ${error.message}`);
       process.exitCode = exitCodes.failure;
     }
   }
-  await tell(whole, json);
+  await printBackups(whole, json);
   if (json || whole.length === 0) return;
   const all = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
   const some = `only ${whole.length} of ${files.length} backups ${whole.length === 1 ? 'is' : 'are'} intact`;
-  const words = whole.length === files.length ? all : some;
-  await writeLine(`${words}${rehearse === undefined ? '' : ' and can be restored'}`);
+  const message = whole.length === files.length ? all : some;
+  await writeLine(`${message}${rehearse === undefined ? '' : ' and can be restored'}`);
 }
 
 /** Returns false if the user interrupted the restore. */
-async function rehearseIn(folder: string, file: string, json: boolean): Promise<boolean> {
-  const { rehearseRestore } = await import('../../server/backup/rehearsal.js');
+async function rehearseIn(directory: string, file: string, json: boolean): Promise<boolean> {
+  const { dryRunRestore: rehearseRestore } = await import('../../server/backup/dry-run.js');
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   const bytes = await sizeOf(file);
   let read = 0;
-  const progress = json ? undefined : new Progress(`restoring ${file} in ${folder}`, () => bar(read, bytes));
+  const progress = json
+    ? undefined
+    : new Progress(`restoring ${file} in ${directory}`, () => bar(read, bytes));
   let isDone = false;
   await interruptible(async ({ signal }) => {
     const pieces = async function* (): AsyncGenerator<Uint8Array, void> {
@@ -66,11 +68,11 @@ async function rehearseIn(folder: string, file: string, json: boolean): Promise<
         yield chunk;
       }
     };
-    await rehearseRestore(pieces(), folder);
+    await rehearseRestore(pieces(), directory);
     isDone = true;
   })
     .catch((error: unknown) => {
-      throw namedBy(file, error);
+      throw withFileName(file, error);
     })
     .finally(() => progress?.end());
   return isDone;
@@ -84,23 +86,23 @@ function bytesOf(file: string): AsyncIterable<Uint8Array> {
 export async function inspect(files: readonly string[], { json = false }: InspectFlags): Promise<void> {
   const backups: ReadBackup[] = [];
   for (const file of files) backups.push(await readBackup(file, false, false));
-  await tell(backups, json);
+  await printBackups(backups, json);
 }
 
-async function tell(backups: readonly ReadBackup[], json: boolean): Promise<void> {
+async function printBackups(backups: readonly ReadBackup[], json: boolean): Promise<void> {
   const [only, ...others] = backups;
   const clusters = ranked(backups);
   if (json) {
     for (const backup of clusters.flat()) await writeJson(backupToJson(backup));
   } else if (only !== undefined && others.length === 0) {
-    for (const line of factsOf(only, Date.now())) await writeLine(line);
+    for (const line of metadataLines(only, Date.now())) await writeLine(line);
   } else {
     for (const line of rankingLines(clusters)) await writeLine(line);
   }
 }
 
-/** Reads the header, or with `isWhole` the entire file. Throws `CORRUPT` or `FORMAT` with the file name. */
-async function readBackup(file: string, isWhole: boolean, isShown: boolean): Promise<ReadBackup> {
+/** Reads the header, or with `readsAll` the entire file. Throws `CORRUPT` or `FORMAT` with the file name. */
+async function readBackup(file: string, readsAll: boolean, isShown: boolean): Promise<ReadBackup> {
   const bytes = await sizeOf(file);
   const decoder = new BackupDecoder();
   const detail = (): string => `${bar(decoder.bytesRead, bytes)} ${formatBytes(decoder.bytesRead)}`;
@@ -111,12 +113,12 @@ async function readBackup(file: string, isWhole: boolean, isShown: boolean): Pro
       for (const part of decoder.push(chunk)) {
         if (part.kind === 'header') found = { header: part.header, totals: undefined };
         else if (part.kind === 'end' && found !== undefined) found = { ...found, totals: part.totals };
-        if (found !== undefined && !isWhole) return { file, bytes, ...found };
+        if (found !== undefined && !readsAll) return { file, bytes, ...found };
       }
     }
     decoder.end();
   } catch (error) {
-    throw namedBy(file, error);
+    throw withFileName(file, error);
   } finally {
     progress?.end();
   }
@@ -132,7 +134,7 @@ async function sizeOf(file: string): Promise<number> {
   }
 }
 
-function namedBy(file: string, error: unknown): unknown {
+function withFileName(file: string, error: unknown): unknown {
   if (KvorumError.is(error)) {
     return new KvorumError(error.code, `${file}: ${error.message}`, { details: error.details, cause: error });
   }

@@ -7,14 +7,14 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupDecoder } from '../../backup/decoder.js';
-import { BackupPacker } from '../../backup/packer.js';
+import { BackupCompressor } from '../../backup/compressor.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
 import { jsonOf } from '../terminal/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { formatBytes, say, writeData, writeJson, writeLine } from '../terminal/output.js';
+import { formatBytes, printMessage, writeData, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { backupToJson, contentsOf } from './description.js';
-import { WholeFile } from './whole-file.js';
+import { AtomicFile } from './atomic-file.js';
 
 /** The byte stream of a backup, with its header. */
 export interface BackupSource extends AsyncIterable<Uint8Array> {
@@ -41,7 +41,7 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const { json } = options;
   const path = options.file ?? defaultName(source.header);
   const isFile = path !== '-';
-  const target = isFile ? await WholeFile.create(path) : undefined;
+  const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
   let saved: Saved;
   try {
@@ -54,37 +54,37 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const { header } = source;
   const { bytes, totals } = saved;
   const report = backupToJson({ file: isFile ? resolve(path) : '-', bytes, header, totals });
-  const words =
+  const message =
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
     `${contentsOf(totals)}; the file has ${formatBytes(bytes)}`;
   // The backup itself is on stdout, so report on stderr.
-  if (!isFile) return say(json ? jsonOf(report) : words);
-  await (json ? writeJson(report) : writeLine(words)).catch((error: unknown) => {
+  if (!isFile) return printMessage(json ? jsonOf(report) : message);
+  await (json ? writeJson(report) : writeLine(message)).catch((error: unknown) => {
     // The file is complete, so a closed stdout is not a failure.
     if (!KvorumError.is(error) || error.details['errno'] !== 'EPIPE') throw error;
   });
 }
 
 /** Backs up the data directory of a stopped node. The temporary copy of its store is always removed. */
-export async function saveFolder(
+export async function saveDataDirectory(
   dataDirectory: string,
   currentOnly: boolean,
   options: SaveOptions,
 ): Promise<void> {
-  const { openFolderBackup } = await import('../../server/backup/folder.js');
+  const { openOfflineBackup: openFolderBackup } = await import('../../server/backup/offline.js');
   const { file = 'kvorum', json } = options;
   const scratchDirectory = scratchOf(file, dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
-  if (!json) say(`reading ${dataDirectory} to the end of its log`);
+  if (!json) printMessage(`reading ${dataDirectory} to the end of its log`);
   await using source = await openFolderBackup({ dataDirectory, scratchDirectory, currentOnly });
   await save(source, options);
   if (json) return;
   const { term, index, commitIndex } = source.header;
-  say(`the node's log ends with entry ${index} of term ${term}; its commit index is ${commitIndex}`);
+  printMessage(`the node's log ends with entry ${index} of term ${term}; its commit index is ${commitIndex}`);
   if (source.isBehind)
-    say("the node's disk was corrupt, and its repair from the other members had not finished");
-  say("to find the most up-to-date of several nodes' backups, run kvorum backup verify FILES");
+    printMessage("the node's disk was corrupt, and its repair from the other members had not finished");
+  printMessage("to find the most up-to-date of several nodes' backups, run kvorum backup verify FILES");
 }
 
 /**
@@ -109,7 +109,7 @@ async function copy(
   { rateLimit, json, signal }: SaveOptions,
 ): Promise<Saved> {
   const decoder = new BackupDecoder();
-  const packer = new BackupPacker();
+  const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
   let bytes = 0;

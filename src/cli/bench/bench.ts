@@ -9,7 +9,7 @@ import type { LocalCluster } from '../local-cluster.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { integerListParser, integerParser, timeoutOption, wordListParser } from '../terminal/options.js';
-import { say, writeJson, writeLine } from '../terminal/output.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { runFailover, waitUntilWhole } from './failover.js';
 import { keyDistributions, type KeyDistribution } from './keys.js';
@@ -21,8 +21,8 @@ import {
   type LoadResult,
   type Workload,
 } from './load.js';
-import { startOwnCluster } from './own-cluster.js';
-import { localProcesses, memoryOf, ProcessorMeter } from './processes.js';
+import { startTemporaryCluster } from './temporary-cluster.js';
+import { localProcesses, memoryOf, CpuMeter } from './processes.js';
 import {
   compareReports,
   describeMachine,
@@ -62,8 +62,8 @@ const endless = Number.POSITIVE_INFINITY;
 const fillBytesMax = 8 * 1_048_576;
 
 export function addBenchCommand(program: Command): void {
-  const count = (flags: string, words: string, preset: number, most?: number): Option =>
-    new Option(flags, words).argParser(integerParser(1, most)).default(preset);
+  const count = (flags: string, description: string, defaultValue: number, max?: number): Option =>
+    new Option(flags, description).argParser(integerParser(1, max)).default(defaultValue);
   const command = program
     .command('bench')
     .description('benchmark a cluster (by default, a temporary three-node cluster on this machine)');
@@ -100,8 +100,13 @@ export function addBenchCommand(program: Command): void {
 
 /** The options that define the workload. */
 function workloadOptions(): Option[] {
-  const whole = (flags: string, words: string, preset: number, least: number, most: number): Option =>
-    new Option(flags, words).argParser(integerParser(least, most)).default(preset);
+  const integerOption = (
+    flags: string,
+    description: string,
+    defaultValue: number,
+    min: number,
+    max: number,
+  ): Option => new Option(flags, description).argParser(integerParser(min, max)).default(defaultValue);
   return [
     new Option(
       '--ops <list>',
@@ -118,17 +123,17 @@ function workloadOptions(): Option[] {
     new Option('--distribution <name>', 'how keys are chosen')
       .choices(keyDistributions)
       .default('sequential'),
-    whole('--reads <percent>', 'percentage of reads in the "mixed" workload', 90, 0, 100),
+    integerOption('--reads <percent>', 'percentage of reads in the "mixed" workload', 90, 0, 100),
     new Option(
       '--rate <count>',
       'open loop: requests per second, with at most --clients in flight; latency is measured from the scheduled send time',
     ).argParser(integerParser(1, 1_000_000)),
-    whole('--seconds <count>', 'duration of each run', 5, 1, 3_600),
+    integerOption('--seconds <count>', 'duration of each run', 5, 1, 3_600),
     new Option('--total <count>', 'number of requests in each run, instead of --seconds').argParser(
       integerParser(1),
     ),
-    whole('--warm-up <seconds>', 'unmeasured warm-up time before each run', 1, 1, 3_600),
-    whole('--keys <count>', 'size of the key space', 100_000, 1, 99_999_999),
+    integerOption('--warm-up <seconds>', 'unmeasured warm-up time before each run', 1, 1, 3_600),
+    integerOption('--keys <count>', 'size of the key space', 100_000, 1, 99_999_999),
   ];
 }
 
@@ -145,7 +150,7 @@ async function runBench(flags: BenchFlags): Promise<void> {
     );
   }
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
-  const own = flags.endpoints === undefined ? await startOwnCluster(flags) : undefined;
+  const own = flags.endpoints === undefined ? await startTemporaryCluster(flags) : undefined;
   const connections: KvorumClient[] = [];
   try {
     const endpoints = flags.endpoints ?? own?.cluster.endpoints ?? [];
@@ -162,7 +167,7 @@ async function runBench(flags: BenchFlags): Promise<void> {
       : await measureLoads(flags, first, connections);
     if (earlier !== undefined) {
       for (const difference of differences(earlier, report))
-        say(`the setup differs from ${flags.compare}: ${difference}`);
+        printMessage(`the setup differs from ${flags.compare}: ${difference}`);
       report = { ...report, comparison: compareReports(earlier, report) };
     }
     if (flags.json) await writeJson(report);
@@ -186,16 +191,16 @@ async function measureLoads(
     const clients = Math.max(1, Math.min(256, Math.floor(fillBytesMax / valueBytes)));
     const fill = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
     const once = { ...options, operationsMax: flags.keys, durationMs: endless };
-    await runShown(`fill ${flags.keys} keys`, connections, fill, once);
+    await runWithProgress(`fill ${flags.keys} keys`, connections, fill, once);
     const processes = await localProcesses(first);
     if (memory.length === 0) memory = memoryOf(processes);
     for (const workload of workloadsOf(flags, valueBytes)) {
       const who = workload.clients === 1 ? '1 client' : `${workload.clients} clients`;
       const name = `${operationName(workload)}, ${who}, ${valueBytes} bytes`;
       const warmUp = { ...options, operationsMax: endless, durationMs: flags.warmUp * 1_000 };
-      await runShown(`${name}, warm-up`, connections, workload, warmUp);
-      const meter = new ProcessorMeter(processes);
-      const result = await runShown(name, connections, workload, {
+      await runWithProgress(`${name}, warm-up`, connections, workload, warmUp);
+      const meter = new CpuMeter(processes);
+      const result = await runWithProgress(name, connections, workload, {
         ...options,
         operationsMax: flags.total ?? endless,
         durationMs: flags.total === undefined ? flags.seconds * 1_000 : endless,
@@ -232,11 +237,11 @@ async function measureFailover(
     keys: flags.keys,
     valueBytes: flags.valueBytes[0] ?? 1,
   };
-  const failover = await runFailover(cluster, connections, options, say);
+  const failover = await runFailover(cluster, connections, options, printMessage);
   return { machine: describeMachine(), settings: settingsOf(flags), memory: [], results: [], failover };
 }
 
-async function runShown(
+async function runWithProgress(
   name: string,
   connections: readonly KvorumClient[],
   workload: Workload,

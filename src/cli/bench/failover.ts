@@ -50,8 +50,8 @@ export async function runFailover(
       writers.mark();
       cluster.signal(leader, signal);
       await sleep(observeMs);
-      const figures = await writers.stop();
-      results.push({ round, event, leader, ...figures });
+      const stats = await writers.stop();
+      results.push({ round, event, leader, ...stats });
       await cluster.ended(leader);
       cluster.start(leader);
     }
@@ -63,7 +63,7 @@ export async function runFailover(
 class Writers {
   private running = true;
   private marked = false;
-  private lastAnswerAt = performance.now();
+  private lastResponseAt = performance.now();
   private longestGapMs = 0;
   private longestWriteMs = 0;
   private failedWrites = 0;
@@ -103,10 +103,10 @@ class Writers {
       }
       const now = performance.now();
       if (this.marked) {
-        this.longestGapMs = Math.max(this.longestGapMs, now - this.lastAnswerAt);
+        this.longestGapMs = Math.max(this.longestGapMs, now - this.lastResponseAt);
         this.longestWriteMs = Math.max(this.longestWriteMs, now - sentAt);
       }
-      this.lastAnswerAt = now;
+      this.lastResponseAt = now;
     }
   }
 }
@@ -121,7 +121,7 @@ export async function waitUntilWhole(
   timeoutMs = recoverTimeoutMs,
 ): Promise<string> {
   const giveUpAt = performance.now() + timeoutMs;
-  let words = 'no status yet';
+  let message = 'no status yet';
   while (performance.now() < giveUpAt) {
     try {
       const { nodes } = await client.status({ timeoutMs: 5_000 });
@@ -132,15 +132,15 @@ export async function waitUntilWhole(
       );
       if (leader !== undefined && behind.length === 0 && nodes.length === cluster.nodes.length)
         return leader.id;
-      words =
+      message =
         leader === undefined ? 'no leader' : `not caught up: ${behind.map((node) => node.id).join(', ')}`;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      words = error.message;
+      message = error.message;
     }
     await sleep(100);
   }
-  throw new KvorumError('UNAVAILABLE', `the cluster is not healthy after ${timeoutMs} ms: ${words}`);
+  throw new KvorumError('UNAVAILABLE', `the cluster is not healthy after ${timeoutMs} ms: ${message}`);
 }
 
 function sleep(milliseconds: number): Promise<void> {

@@ -112,9 +112,9 @@ class Load {
   private readonly chooseKey: (request: number) => number;
   private readonly startedAt = performance.now();
   private endAt: number;
-  private answeredAt = this.startedAt;
+  private lastSuccessAt = this.startedAt;
   private next = 0;
-  private answered = 0;
+  private succeeded = 0;
   private failed = 0;
   private firstFailure: string | undefined;
   private givenUp = false;
@@ -157,11 +157,11 @@ class Load {
       microseconds.count === 0 ? -1 : microseconds.percentile(percentile) / 1_000;
     return {
       ...this.workload,
-      operations: this.answered,
+      operations: this.succeeded,
       failed: this.failed,
       unsent,
       seconds,
-      operationsPerSecond: Math.round(this.answered / seconds),
+      operationsPerSecond: Math.round(this.succeeded / seconds),
       p50Ms: milliseconds(50),
       p90Ms: milliseconds(90),
       p99Ms: milliseconds(99),
@@ -188,18 +188,18 @@ class Load {
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       if (this.givenUp) return;
-      if (performance.now() - this.answeredAt >= timeoutMs) {
+      if (performance.now() - this.lastSuccessAt >= timeoutMs) {
         this.givenUp = true;
-        throw silence(this.workload, timeoutMs, error);
+        throw noProgressError(this.workload, timeoutMs, error);
       }
       this.failed += 1;
       this.firstFailure ??= `${error.code}: ${error.message}`;
       await sleep(10);
       return;
     }
-    this.answeredAt = performance.now();
-    this.record(this.answeredAt - countedFrom);
-    this.answered += 1;
+    this.lastSuccessAt = performance.now();
+    this.record(this.lastSuccessAt - countedFrom);
+    this.succeeded += 1;
     this.counter.operations += 1;
   }
 
@@ -256,7 +256,11 @@ class Load {
 }
 
 /** The error for a run in which nothing succeeds. It keeps the last failure's code, and so its exit code. */
-function silence({ operation, clients }: Workload, timeoutMs: number, cause: KvorumError): KvorumError {
+function noProgressError(
+  { operation, clients }: Workload,
+  timeoutMs: number,
+  cause: KvorumError,
+): KvorumError {
   const who = clients === 1 ? 'one client' : `${clients} clients`;
   const message = `no request succeeded for ${timeoutMs / 1_000} s while ${who} sent ${operation}; the last error: ${cause.message}`;
   return new KvorumError(cause.code, message, { cause });

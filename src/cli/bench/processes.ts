@@ -10,7 +10,7 @@ export interface ProcessMemory {
 }
 
 /** CPU time per successful request, over all threads. */
-export interface ProcessorUse {
+export interface CpuUsage {
   /** The total of all measured processes, for comparing versions. 0 if no request succeeded. */
   readonly processorMicroseconds: number;
   /** Per process, by node ID, or `bench` for the load generator. */
@@ -41,7 +41,7 @@ export function memoryOf(processes: readonly NodeProcess[]): ProcessMemory[] {
 }
 
 /** Measures CPU time from its construction. */
-export class ProcessorMeter {
+export class CpuMeter {
   private readonly processes: readonly NodeProcess[];
   private readonly before: ReadonlyMap<string, number>;
   private readonly ownBefore = process.cpuUsage();
@@ -52,7 +52,7 @@ export class ProcessorMeter {
   }
 
   /** The CPU time since construction, divided by `operations`. */
-  read(operations: number): ProcessorUse {
+  read(operations: number): CpuUsage {
     if (operations === 0) return { processorMicroseconds: 0, processorMicrosecondsOf: {} };
     const { user, system } = process.cpuUsage(this.ownBefore);
     const used = new Map([['bench', user + system]]);

@@ -6,9 +6,9 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 import type { FailoverResult } from './failover.js';
 import type { LoadResult, Workload } from './load.js';
-import type { ProcessMemory, ProcessorUse } from './processes.js';
+import type { ProcessMemory, CpuUsage } from './processes.js';
 
-export interface BenchResult extends LoadResult, ProcessorUse {}
+export interface BenchResult extends LoadResult, CpuUsage {}
 
 export interface BenchReport {
   readonly machine: Readonly<Record<string, string | number>>;
@@ -43,21 +43,21 @@ export type EarlierReport = Pick<BenchReport, 'machine' | 'settings' | 'results'
 
 /** Reads the `--json` output of an earlier run. Throws `UsageError` if the file is not such a report. */
 export function readReport(path: string): EarlierReport {
-  const refuse = (reason: string): UsageError =>
+  const reject = (reason: string): UsageError =>
     new UsageError(`--compare: ${path} ${reason}; give the output of "kvorum bench --json"`);
   let report: Partial<BenchReport> | null;
   try {
     report = JSON.parse(readFileSync(path, 'utf8')) as Partial<BenchReport> | null;
   } catch (error) {
-    throw refuse(`cannot be read (${(error as Error).message})`);
+    throw reject(`cannot be read (${(error as Error).message})`);
   }
-  if (!Array.isArray(report?.results)) throw refuse('has no "results"');
+  if (!Array.isArray(report?.results)) throw reject('has no "results"');
   const { machine, settings, results } = report;
-  if (!machine || !settings) throw refuse('has no "machine" and "settings"');
+  if (!machine || !settings) throw reject('has no "machine" and "settings"');
   for (const [index, result] of results.entries()) {
     const { operationsPerSecond, p99Ms, processorMicroseconds } = (result ?? {}) as Partial<BenchResult>;
     if (![operationsPerSecond, p99Ms, processorMicroseconds].every(Number.isFinite)) {
-      throw refuse(`has an invalid result at results[${index}]`);
+      throw reject(`has an invalid result at results[${index}]`);
     }
   }
   return { machine, settings, results };
@@ -122,7 +122,7 @@ function resultLines(results: readonly BenchResult[]): string[] {
     String(result.operationsPerSecond),
     ...[result.p50Ms, result.p99Ms, result.p999Ms, result.maxMs].map((value) => value.toFixed(2)),
     String(result.failed),
-    processorCell(result),
+    cpuCell(result),
   ]);
   const lines = alignColumns([[...head, 'CPU µs per operation'], ...rows], [1, 2, 3, 4, 5, 6, 7, 8]);
   for (const result of results.filter(({ unsent }) => unsent > 0)) {
@@ -184,7 +184,7 @@ const keyOf = (workload: Workload): string => JSON.stringify(workloadOf(workload
 const ratio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
 /** For example `412 = bench 80 + n1 150 + …`. */
-function processorCell({ processorMicroseconds, processorMicrosecondsOf }: BenchResult): string {
+function cpuCell({ processorMicroseconds, processorMicrosecondsOf }: BenchResult): string {
   const parts = Object.entries(processorMicrosecondsOf).map(([id, one]) => `${id} ${one.toFixed(0)}`);
   return [processorMicroseconds.toFixed(0), ...(parts.length === 0 ? [] : [parts.join(' + ')])].join(' = ');
 }

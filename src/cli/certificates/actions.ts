@@ -2,18 +2,18 @@
 
 import { basename, dirname } from 'node:path';
 import { assertNever } from '../../base/assert.js';
-import { commonFiles } from '../../certificates/folder.js';
+import { commonFiles } from '../../certificates/file-names.js';
 import { clusterOf } from '../../certificates/issue.js';
-import { counted } from '../../chaos/words.js';
+import { formatCount } from '../../chaos/format.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { alignColumns, paint, say, writeJson, writeLine } from '../terminal/output.js';
-import { ask } from '../terminal/question.js';
-import { dayOf, initAuthority, trustedIn } from './authority.js';
+import { alignColumns, paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { ask } from '../terminal/prompt.js';
+import { dayOf, initCa, trustedIn } from './ca.js';
 import { readClusterFile } from './cluster-file.js';
 import { warnedDays } from './defaults.js';
 import { commandFor } from './files.js';
-import { certificatesAt, certificateShownAt, isAddress, type CertificateReport } from './listing.js';
-import { makeCertificates, signRequests, type Made } from './making.js';
+import { certificatesAt, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
+import { issueCertificates, signRequests, type Issued } from './issue.js';
 import { renewCertificates, type Renewal } from './renewal.js';
 import { nextStep, takeStep, type RotationStep } from './rotation.js';
 
@@ -26,7 +26,7 @@ export interface SigningFlags extends Flags {
   readonly days: number;
 }
 
-export interface MakingFlags extends SigningFlags {
+export interface IssueFlags extends SigningFlags {
   readonly host?: readonly string[];
   readonly cluster?: string;
 }
@@ -36,9 +36,9 @@ export interface RenewalFlags extends Flags {
   readonly host?: readonly string[];
 }
 
-export async function init(cluster: string, { folder, days, json }: SigningFlags): Promise<void> {
-  initAuthority(folder, cluster, days, Date.now());
-  const { authorities, authorityKey } = commonFiles(folder);
+export async function init(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
+  initCa(directory, cluster, days, Date.now());
+  const { authorities, authorityKey } = commonFiles(directory);
   if (json) {
     await writeReports(certificatesAt(authorities, Date.now()));
     return;
@@ -52,50 +52,54 @@ export async function init(cluster: string, { folder, days, json }: SigningFlags
 export async function make(
   kind: 'node' | 'user',
   names: readonly string[],
-  { folder, days, host: hosts = [], cluster, json }: MakingFlags,
+  { folder: directory, days, host: hosts = [], cluster, json }: IssueFlags,
 ): Promise<void> {
   const clusterFile = cluster === undefined ? undefined : readClusterFile(cluster);
-  const made = makeCertificates(folder, { kind, names, hosts, days, cluster: clusterFile }, Date.now());
-  await writeMade(folder, made, json);
+  const made = issueCertificates(directory, { kind, names, hosts, days, cluster: clusterFile }, Date.now());
+  await writeIssued(directory, made, json);
 }
 
 export async function sign(requests: readonly string[], flags: SigningFlags): Promise<void> {
-  const { folder, days, json } = flags;
-  await writeMade(folder, signRequests(folder, requests, days, Date.now()), json);
+  const { folder: directory, days, json } = flags;
+  await writeIssued(directory, signRequests(directory, requests, days, Date.now()), json);
 }
 
 export async function renew(
   names: readonly string[],
-  { folder, all: isAll = false, host: hosts, json }: RenewalFlags,
+  { folder: directory, all: isAll = false, host: hosts, json }: RenewalFlags,
 ): Promise<void> {
   if (isAll && names.length > 0) throw new UsageError('give names or --all, not both');
   if (hosts !== undefined && names.length === 0) throw new UsageError('--host needs the names of nodes');
-  const renewals = renewCertificates(folder, { names, isAll, hosts }, Date.now());
-  if (renewals.length === 0) say(`${folder} has no node or user certificates`);
+  const renewals = renewCertificates(directory, { names, isAll, hosts }, Date.now());
+  if (renewals.length === 0) printMessage(`${directory} has no node or user certificates`);
   for (const renewal of renewals) {
     if (json) await writeJson(renewalToJson(renewal));
-    else await writeLine(renewalWords(renewal));
+    else await writeLine(describeRenewal(renewal));
   }
   const made = renewals.flatMap((renewal) => (renewal.kind === 'kept' ? [] : renewal.made));
-  if (!json) await writeNext(folder, made);
+  if (!json) await writeNext(directory, made);
 }
 
-export async function rotate({ folder, yes, json }: Flags & { readonly yes?: boolean }): Promise<void> {
-  const step = nextStep(folder, Date.now());
-  const { before, done, next } = rotationWords(folder, step);
+export async function rotate({
+  folder: directory,
+  yes,
+  json,
+}: Flags & { readonly yes?: boolean }): Promise<void> {
+  const step = nextStep(directory, Date.now());
+  const { before, done, next } = rotationMessages(directory, step);
   if (before !== undefined && yes !== true && !(await isConfirmed(step, before, json))) {
-    say('nothing was changed');
+    printMessage('nothing was changed');
     return;
   }
-  const renewed = takeStep(folder, step, Date.now());
-  const trusted = certificatesAt(commonFiles(folder).authorities, Date.now());
+  const renewed = takeStep(directory, step, Date.now());
+  const trusted = certificatesAt(commonFiles(directory).authorities, Date.now());
   if (json) {
     const authorities = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
-    await writeJson({ step, done, next, authorities, renewed: renewed.map(madeToJson) });
+    await writeJson({ step, done, next, authorities, renewed: renewed.map(issuedToJson) });
     return;
   }
   await writeLine(`step ${step} of 3 is done: ${done}`);
-  for (const made of renewed) await writeLine(`  ${madeWords(made)}`);
+  for (const made of renewed) await writeLine(`  ${describeIssued(made)}`);
   for (const { fingerprint, validFrom, validUntil } of trusted) {
     await writeLine(`  CA ${fingerprint}, valid from ${dayOf(validFrom)} to ${dayOf(validUntil)}`);
   }
@@ -113,11 +117,11 @@ async function isConfirmed(step: RotationStep, before: string, json = false): Pr
   return (await ask(`Before step ${step} of 3, ${before}. Type yes to confirm: `)).toLowerCase() === 'yes';
 }
 
-export async function show(given: string | undefined, { folder, json }: Flags): Promise<void> {
-  const path = given ?? folder;
+export async function show(given: string | undefined, { folder: directory, json }: Flags): Promise<void> {
+  const path = given ?? directory;
   const isNode = isAddress(path);
   const nowMs = Date.now();
-  const reports = isNode ? [await certificateShownAt(path, folder, nowMs)] : certificatesAt(path, nowMs);
+  const reports = isNode ? [await fetchCertificate(path, directory, nowMs)] : certificatesAt(path, nowMs);
   if (json) {
     await writeReports(reports);
     return;
@@ -126,9 +130,9 @@ export async function show(given: string | undefined, { folder, json }: Flags): 
   for (const { file, daysLeft, validUntil, isAuthority } of reports) {
     if (daysLeft > warnedDays) continue;
     const [command, does] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'renews it'];
-    const place = isNode ? folder : dirname(file);
-    say(
-      `${paint('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${dayOf(validUntil)}: ${commandFor(command, place)} ${does}`,
+    const certificateDirectory = isNode ? directory : dirname(file);
+    printMessage(
+      `${paint('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${dayOf(validUntil)}: ${commandFor(command, certificateDirectory)} ${does}`,
     );
   }
 }
@@ -140,7 +144,7 @@ async function writeReports(reports: readonly CertificateReport[]): Promise<void
 function reportLines(report: CertificateReport): string[] {
   const { file, identity, subject, issuer, signedBy, isAuthority } = report;
   const { fingerprint, keyFingerprint, hosts, daysLeft } = report;
-  const left = daysLeft < 0 ? 'expired' : `${counted(daysLeft, 'day')} left`;
+  const left = daysLeft < 0 ? 'expired' : `${formatCount(daysLeft, 'day')} left`;
   const rows = [
     ['identity', identity ?? subject],
     ['issuer', issuer],
@@ -153,20 +157,20 @@ function reportLines(report: CertificateReport): string[] {
   return [file, ...alignColumns(rows).map((line) => `  ${line}`)];
 }
 
-async function writeMade(folder: string, all: readonly Made[], json = false): Promise<void> {
+async function writeIssued(directory: string, all: readonly Issued[], json = false): Promise<void> {
   for (const made of all) {
-    if (json) await writeJson(madeToJson(made));
-    else await writeLine(madeWords(made));
+    if (json) await writeJson(issuedToJson(made));
+    else await writeLine(describeIssued(made));
   }
-  if (!json) await writeNext(folder, all);
+  if (!json) await writeNext(directory, all);
 }
 
-function madeToJson({ identity, hosts, file, endsAtMs }: Made): Record<string, unknown> {
+function issuedToJson({ identity, hosts, file, endsAtMs }: Issued): Record<string, unknown> {
   if (endsAtMs === undefined) return { identity, hosts, request: file };
   return { identity, hosts, certificate: file, validUntil: new Date(endsAtMs).toISOString() };
 }
 
-function madeWords({ identity, hosts, file, endsAtMs }: Made): string {
+function describeIssued({ identity, hosts, file, endsAtMs }: Issued): string {
   const where = hosts.length === 0 ? '' : ` at ${hosts.join(', ')}`;
   const state = endsAtMs === undefined ? 'to be signed' : `valid until ${dayOf(endsAtMs)}`;
   return `${file}: ${identity}${where}, ${state}`;
@@ -175,52 +179,52 @@ function madeWords({ identity, hosts, file, endsAtMs }: Made): string {
 /**
  * Prints instructions for signing requests, and warns if the CA expires before a certificate that it signed.
  */
-async function writeNext(folder: string, all: readonly Made[]): Promise<void> {
+async function writeNext(directory: string, all: readonly Issued[]): Promise<void> {
   const requests = all.filter(({ endsAtMs }) => endsAtMs === undefined).map(({ file }) => basename(file));
   if (requests.length > 0) {
-    const answers = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
+    const certificateFiles = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
     await writeLine('copy the signing requests to the machine that has the CA key, and run there:');
     await writeLine(`  kvorum cert sign ${requests.join(' ')}`);
-    await writeLine(`then copy ${answers} and ca.crt back into ${folder}`);
+    await writeLine(`then copy ${certificateFiles} and ca.crt back into ${directory}`);
   }
   const lastMs = Math.max(...all.map(({ endsAtMs }) => endsAtMs ?? 0));
-  const ending = trustedIn(folder).find(
+  const ending = trustedIn(directory).find(
     (one) => clusterOf(one) !== undefined && Date.parse(one.validTo) < lastMs,
   );
   if (ending === undefined) return;
-  say(
-    `${paint('yellow', 'warning')}: the CA expires first, on ${dayOf(ending.validTo)}: ${commandFor('rotate', folder)} replaces it`,
+  printMessage(
+    `${paint('yellow', 'warning')}: the CA expires first, on ${dayOf(ending.validTo)}: ${commandFor('rotate', directory)} replaces it`,
   );
 }
 
 function renewalToJson(renewal: Renewal): Record<string, unknown> {
   const { kind } = renewal;
   if (kind === 'kept') return { kind, certificate: renewal.file, reason: renewal.reason };
-  return { kind, ...madeToJson(renewal.made) };
+  return { kind, ...issuedToJson(renewal.made) };
 }
 
-function renewalWords(renewal: Renewal): string {
+function describeRenewal(renewal: Renewal): string {
   switch (renewal.kind) {
     case 'kept':
       return `kept       ${renewal.file}: ${renewal.reason}`;
     case 'renewed':
     case 'requested':
-      return `${renewal.kind.padEnd(9)}  ${madeWords(renewal.made)}`;
+      return `${renewal.kind.padEnd(9)}  ${describeIssued(renewal.made)}`;
     default:
       return assertNever(renewal);
   }
 }
 
-interface RotationWords {
+interface RotationMessages {
   /** The precondition of the step, if any. */
   readonly before?: string;
   readonly done: string;
   readonly next: string;
 }
 
-function rotationWords(folder: string, step: RotationStep): RotationWords {
-  const { authorities } = commonFiles(folder);
-  const again = `Then run ${commandFor('rotate', folder)} again`;
+function rotationMessages(directory: string, step: RotationStep): RotationMessages {
+  const { authorities } = commonFiles(directory);
+  const again = `Then run ${commandFor('rotate', directory)} again`;
   switch (step) {
     case 1:
       return {

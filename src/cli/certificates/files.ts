@@ -17,22 +17,22 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { decodeText, readKey, type NamedText } from '../../certificates/pem.js';
-import { defaultFolder } from '../../certificates/folder.js';
+import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { makeFolder } from '../terminal/folders.js';
+import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 
 /** The command line to suggest to the user, with `--folder` unless it is the default. */
-export function commandFor(words: string, folder: string): string {
-  if (folder === defaultFolder) return `kvorum cert ${words}`;
-  const quoted = /^[\w./-]+$/.test(folder) ? folder : `'${folder.replaceAll("'", "'\\''")}'`;
-  return `kvorum cert ${words} --folder ${quoted}`;
+export function commandFor(subcommand: string, directory: string): string {
+  if (directory === defaultCertDirectory) return `kvorum cert ${subcommand}`;
+  const quoted = /^[\w./-]+$/.test(directory) ? directory : `'${directory.replaceAll("'", "'\\''")}'`;
+  return `kvorum cert ${subcommand} --folder ${quoted}`;
 }
 
 /** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */
 export function prepareKeyDirectory(directory: string): void {
-  makeFolder('--folder', directory);
-  // The second pattern matches temporary files that `writeBeside` leaves in a crash.
+  makeDirectory('--folder', directory);
+  // The second pattern matches temporary files that `writeTemporary` leaves in a crash.
   ignoreInGit(directory, ['*.key', '*.key.*.tmp']);
 }
 
@@ -58,8 +58,8 @@ export function readKeyFile(path: string): KeyObject {
 }
 
 /** The file names, sorted. */
-export function filesIn(folder: string): string[] {
-  return attempt(`read ${folder}`, () => readdirSync(folder).sort());
+export function filesIn(directory: string): string[] {
+  return attempt(`read ${directory}`, () => readdirSync(directory).sort());
 }
 
 const modes = { secret: 0o600, open: 0o644 } as const;
@@ -69,24 +69,24 @@ type Secrecy = keyof typeof modes;
 /** Throws `UsageError` if the file exists. Never overwrites it, even with a concurrent writer. */
 export function createFile(path: string, text: string, secrecy: Secrecy): void {
   attempt(`create ${path}`, () => {
-    const unfinished = writeBeside(path, text, secrecy);
+    const temporaryPath = writeTemporary(path, text, secrecy);
     try {
-      linkSync(unfinished, path);
+      linkSync(temporaryPath, path);
     } catch (error) {
       // Some file systems do not support hard links.
       if ((error as NodeJS.ErrnoException).code === 'EEXIST' || existsSync(path)) throw error;
-      renameSync(unfinished, path);
+      renameSync(temporaryPath, path);
     } finally {
-      rmSync(unfinished, { force: true });
+      rmSync(temporaryPath, { force: true });
     }
-    syncFolderOf(path);
+    syncParentDirectory(path);
   });
 }
 
 export function replaceFile(path: string, text: string, secrecy: Secrecy): void {
   attempt(`write ${path}`, () => {
-    renameSync(writeBeside(path, text, secrecy), path);
-    syncFolderOf(path);
+    renameSync(writeTemporary(path, text, secrecy), path);
+    syncParentDirectory(path);
   });
 }
 
@@ -94,34 +94,34 @@ export function replaceFile(path: string, text: string, secrecy: Secrecy): void 
 export function moveFile(from: string, to: string): void {
   attempt(`replace ${to}`, () => {
     renameSync(from, to);
-    syncFolderOf(to);
+    syncParentDirectory(to);
   });
 }
 
 /** Writes and syncs a temporary file, whose name cannot be mistaken for a key or certificate. */
-function writeBeside(path: string, text: string, secrecy: Secrecy): string {
-  const unfinished = `${path}.${randomBytes(4).toString('hex')}.tmp`;
-  const file = openSync(unfinished, 'wx', modes[secrecy]);
+function writeTemporary(path: string, text: string, secrecy: Secrecy): string {
+  const temporaryPath = `${path}.${randomBytes(4).toString('hex')}.tmp`;
+  const file = openSync(temporaryPath, 'wx', modes[secrecy]);
   try {
     writeFileSync(file, text);
     fsyncSync(file);
   } catch (error) {
-    rmSync(unfinished, { force: true });
+    rmSync(temporaryPath, { force: true });
     throw error;
   } finally {
     closeSync(file);
   }
-  return unfinished;
+  return temporaryPath;
 }
 
-function syncFolderOf(path: string): void {
+function syncParentDirectory(path: string): void {
   // Windows cannot sync a directory. Its file systems order renames themselves.
   if (process.platform === 'win32') return;
-  const folder = openSync(dirname(path), 'r');
+  const directory = openSync(dirname(path), 'r');
   try {
-    fsyncSync(folder);
+    fsyncSync(directory);
   } finally {
-    closeSync(folder);
+    closeSync(directory);
   }
 }
 

@@ -8,11 +8,11 @@ import { KvorumError } from '../../client/index.js';
 import { buildChain, buildPeerChain, type Chain } from '../../certificates/chain.js';
 import { readCertificates } from '../../certificates/pem.js';
 import { identityOfUri } from '../../certificates/identity.js';
-import { fingerprintOf, keyFingerprintOf } from '../../certificates/judge.js';
+import { fingerprintOf, keyFingerprintOf } from '../../certificates/verify.js';
 import { oneLine, subjectNamesOf } from '../../certificates/x509.js';
-import { addressFault, splitAddress } from '../../server/config/address.js';
+import { addressProblem, splitAddress } from '../../server/config/address.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { daysLeft, trustedIn } from './authority.js';
+import { daysLeft, trustedIn } from './ca.js';
 import { filesIn, readText } from './files.js';
 
 /** The `--json` output for one certificate. */
@@ -42,8 +42,8 @@ export interface CertificateReport {
 
 /** Describes a file, or every `.crt` file in a directory. Throws `UsageError` or `CONFIG`. */
 export function certificatesAt(path: string, nowMs: number): CertificateReport[] {
-  const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-  if (!isFolder) {
+  const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+  if (!isDirectory) {
     const authorities = trustedIn(dirname(path));
     const all = readCertificates(readText(path));
     return all.map((one) => reportOf(path, buildChain(one, all, authorities), nowMs));
@@ -55,25 +55,25 @@ export function certificatesAt(path: string, nowMs: number): CertificateReport[]
 
 /** Whether the text is a valid node address and not an existing path. */
 export function isAddress(text: string): boolean {
-  return statSync(text, { throwIfNoEntry: false }) === undefined && addressFault(text) === undefined;
+  return statSync(text, { throwIfNoEntry: false }) === undefined && addressProblem(text) === undefined;
 }
 
 /** Timeout of the TLS handshake. */
-const shownWithinMs = 10_000;
+const handshakeTimeoutMs = 10_000;
 
 /**
- * Describes the certificate that a node presents, trusted or not. Its CA is looked up in `folder`. Rejects
+ * Describes the certificate that a node presents, trusted or not. Its CA is looked up in `directory`. Rejects
  * with `UNAVAILABLE` if no certificate can be obtained.
  */
-export async function certificateShownAt(
+export async function fetchCertificate(
   address: string,
-  folder: string,
+  directory: string,
   nowMs: number,
 ): Promise<CertificateReport> {
   const certificate = await new Promise<X509Certificate>((resolve, reject) => {
     const { host, port } = splitAddress(address);
     // Skipping verification is safe: no data is sent, and the certificate is only displayed.
-    const socket = connect({ host, port, rejectUnauthorized: false, timeout: shownWithinMs });
+    const socket = connect({ host, port, rejectUnauthorized: false, timeout: handshakeTimeoutMs });
     const fail = (reason: string): void => {
       socket.destroy();
       reject(new KvorumError('UNAVAILABLE', `cannot get a certificate from ${address}: ${reason}`));
@@ -87,7 +87,7 @@ export async function certificateShownAt(
     socket.once('timeout', () => fail('the connection timed out'));
     socket.on('error', ({ message }) => fail(message));
   });
-  return reportOf(address, buildPeerChain(certificate, trustedIn(folder)), nowMs);
+  return reportOf(address, buildPeerChain(certificate, trustedIn(directory)), nowMs);
 }
 
 function reportOf(

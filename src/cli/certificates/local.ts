@@ -3,9 +3,9 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { commonFiles, defaultFolder, ownFiles } from '../../certificates/folder.js';
-import { initAuthority } from './authority.js';
-import { makeCertificates } from './making.js';
+import { commonFiles, defaultCertDirectory, identityFiles } from '../../certificates/file-names.js';
+import { initCa } from './ca.js';
+import { issueCertificates } from './issue.js';
 
 const cluster = 'local';
 /** The name of the client user. */
@@ -26,20 +26,22 @@ export interface LocalCertificates {
  * have been interrupted.
  */
 export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
-  const folder = join(directory, defaultFolder);
-  const ca = commonFiles(folder).authorities;
+  const certificateDirectory = join(directory, defaultCertDirectory);
+  const ca = commonFiles(certificateDirectory).authorities;
   const nowMs = Date.now();
-  if (!existsSync(ca)) initAuthority(folder, cluster, days, nowMs);
+  if (!existsSync(ca)) initCa(certificateDirectory, cluster, days, nowMs);
   const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {
-    const names = all.filter((name) => !existsSync(ownFiles(folder, { kind, name }).certificate));
+    const names = all.filter(
+      (name) => !existsSync(identityFiles(certificateDirectory, { kind, name }).certificate),
+    );
     if (names.length === 0) return;
-    makeCertificates(folder, { kind, names, hosts: [], cluster: undefined, days }, nowMs);
+    issueCertificates(certificateDirectory, { kind, names, hosts: [], cluster: undefined, days }, nowMs);
   };
   makeMissing('node', nodeIds);
   makeMissing('user', [user]);
-  const { certificate: cert, key } = ownFiles(folder, { kind: 'user', name: user });
+  const { certificate: cert, key } = identityFiles(certificateDirectory, { kind: 'user', name: user });
   return {
-    config: { name: cluster, tls: { folder: defaultFolder } },
+    config: { name: cluster, tls: { folder: defaultCertDirectory } },
     client: { ca, cert, key },
     environment: { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key },
   };

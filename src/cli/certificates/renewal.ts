@@ -5,16 +5,16 @@ import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
-import { ownFiles } from '../../certificates/folder.js';
+import { identityFiles } from '../../certificates/file-names.js';
 import { identityOfUri } from '../../certificates/identity.js';
 import type { Subject } from '../../certificates/issue.js';
-import { requestOf } from '../../certificates/request.js';
+import { createRequest } from '../../certificates/request.js';
 import { isSignedBy, subjectNamesOf } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { dayOf, daysLeft, hasAuthority, Signer, validAgain } from './authority.js';
+import { dayOf, daysLeft, hasCa, Signer, renewedValidity } from './ca.js';
 import { renewedDays } from './defaults.js';
 import { filesIn, readKeyFile, readText, replaceFile } from './files.js';
-import { allHostsOf, madeOf, type Made } from './making.js';
+import { allHostsOf, issuedOf, type Issued } from './issue.js';
 
 /** A node or user certificate in a directory. */
 export interface Leaf {
@@ -27,10 +27,10 @@ export interface Leaf {
 
 /** The result for one certificate: renewed, a signing request created, or kept with a reason. */
 export type Renewal =
-  | { readonly kind: 'renewed' | 'requested'; readonly made: Made }
+  | { readonly kind: 'renewed' | 'requested'; readonly made: Issued }
   | { readonly kind: 'kept'; readonly file: string; readonly reason: string };
 
-export interface Chosen {
+export interface RenewalSelection {
   /** Node and user names. If empty, the certificates that expire soon are chosen. */
   readonly names: readonly string[];
   readonly isAll: boolean;
@@ -43,14 +43,18 @@ export interface Chosen {
  * `CONFIG` before writing anything if a file is invalid, or a named certificate is missing or cannot be
  * renewed.
  */
-export function renewCertificates(folder: string, { names, isAll, hosts }: Chosen, nowMs: number): Renewal[] {
-  const signer = hasAuthority(folder) ? new Signer(folder, nowMs) : undefined;
-  const leaves = leavesIn(folder);
+export function renewCertificates(
+  directory: string,
+  { names, isAll, hosts }: RenewalSelection,
+  nowMs: number,
+): Renewal[] {
+  const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
+  const leaves = leavesIn(directory);
   const missing = names.find((name) => !leaves.some((leaf) => leaf.name === name));
   if (missing !== undefined) {
     const all = [...new Set(leaves.map(({ name }) => name))].join(', ');
     throw new UsageError(
-      `${folder} has no certificate for ${missing}; it has ${all === '' ? 'none' : `certificates for ${all}`}`,
+      `${directory} has no certificate for ${missing}; it has ${all === '' ? 'none' : `certificates for ${all}`}`,
     );
   }
   const isNamed = names.length > 0;
@@ -62,14 +66,14 @@ export function renewCertificates(folder: string, { names, isAll, hosts }: Chose
     if (!isNamed && !isAll && daysLeft(certificate, nowMs) > renewedDays) {
       return keep(`it is valid until ${dayOf(certificate.validTo)}`);
     }
-    const found = signer === undefined ? subjectToRequest(folder, leaf) : subjectToSign(signer, leaf);
+    const found = signer === undefined ? subjectToRequest(directory, leaf) : subjectToSign(signer, leaf);
     if (typeof found === 'string') {
       if (isNamed) throw new UsageError(`${file} cannot be renewed: ${found}`);
       return keep(found);
     }
     const subject = hosts === undefined ? found : movedTo(hosts, found);
-    if (signer === undefined) return () => ({ kind: 'requested', made: requestAgain(folder, subject) });
-    return () => ({ kind: 'renewed', made: signAgain(signer, leaf, subject, nowMs) });
+    if (signer === undefined) return () => ({ kind: 'requested', made: requestRenewal(directory, subject) });
+    return () => ({ kind: 'renewed', made: reissue(signer, leaf, subject, nowMs) });
   });
   return steps.map((step) => step());
 }
@@ -83,56 +87,56 @@ function movedTo(hosts: readonly string[], subject: Subject): Subject {
 /**
  * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
  */
-export function leavesIn(folder: string): Leaf[] {
-  return filesIn(folder).flatMap((fileName) => {
+export function leavesIn(directory: string): Leaf[] {
+  return filesIn(directory).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
     if (name === undefined) return [];
-    const file = join(folder, fileName);
+    const file = join(directory, fileName);
     return readCertificates(readText(file))
       .sort((a, b) => Number(a.ca) - Number(b.ca))
       .slice(0, 1)
-      .map((certificate) => ({ name, file, certificate, subject: subjectOf(folder, file, certificate) }));
+      .map((certificate) => ({ name, file, certificate, subject: subjectOf(directory, file, certificate) }));
   });
 }
 
-function subjectOf(folder: string, file: string, certificate: X509Certificate): Subject | undefined {
+function subjectOf(directory: string, file: string, certificate: X509Certificate): Subject | undefined {
   const { uris, hosts, addresses } = subjectNamesOf(certificate);
   const [identity] = uris.map(identityOfUri);
-  if (identity === undefined || ownFiles(folder, identity).certificate !== file) return undefined;
+  if (identity === undefined || identityFiles(directory, identity).certificate !== file) return undefined;
   return { identity, hosts: [...hosts, ...addresses], publicKey: certificate.publicKey };
 }
 
-const otherName = 'its identity does not match its file name, or it was created by another tool';
+const identityMismatch = 'its identity does not match its file name, or it was created by another tool';
 
 /** The subject to sign again, or the reason why it cannot be signed. */
 export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): Subject | string {
-  if (subject === undefined) return otherName;
+  if (subject === undefined) return identityMismatch;
   if (!signer.own.some((authority) => isSignedBy(certificate, authority))) {
     return 'it was not signed by the CA in this directory';
   }
-  return signer.refusalOf(subject, certificate) ?? subject;
+  return signer.rejectionOf(subject, certificate) ?? subject;
 }
 
-function subjectToRequest(folder: string, { certificate, subject }: Leaf): Subject | string {
-  if (subject === undefined) return otherName;
-  const { key } = ownFiles(folder, subject.identity);
+function subjectToRequest(directory: string, { certificate, subject }: Leaf): Subject | string {
+  if (subject === undefined) return identityMismatch;
+  const { key } = identityFiles(directory, subject.identity);
   if (!existsSync(key)) return `${key} does not exist`;
   return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
 
-export function signAgain(
+export function reissue(
   signer: Signer,
   { file, certificate }: Leaf,
   subject: Subject,
   nowMs: number,
-): Made {
-  const validity = validAgain(certificate, nowMs);
+): Issued {
+  const validity = renewedValidity(certificate, nowMs);
   replaceFile(file, signer.sign(subject, validity), 'open');
-  return madeOf(subject, file, validity.toMs);
+  return issuedOf(subject, file, validity.toMs);
 }
 
-function requestAgain(folder: string, subject: Subject): Made {
-  const { key, request } = ownFiles(folder, subject.identity);
-  replaceFile(request, requestOf(subject, readKeyFile(key)), 'open');
-  return madeOf(subject, request, undefined);
+function requestRenewal(directory: string, subject: Subject): Issued {
+  const { key, request } = identityFiles(directory, subject.identity);
+  replaceFile(request, createRequest(subject, readKeyFile(key)), 'open');
+  return issuedOf(subject, request, undefined);
 }

@@ -7,15 +7,15 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
-import { commonFiles } from '../../certificates/folder.js';
-import { makeAuthority, makeKey, type Subject } from '../../certificates/issue.js';
-import { fingerprintOf } from '../../certificates/judge.js';
+import { commonFiles } from '../../certificates/file-names.js';
+import { createCa, generateKey, type Subject } from '../../certificates/issue.js';
+import { fingerprintOf } from '../../certificates/verify.js';
 import { isSignedBy } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { pemOf, Signer, trustedIn, validAgain } from './authority.js';
+import { pemOf, Signer, trustedIn, renewedValidity } from './ca.js';
 import { createFile, moveFile, readKeyFile, readText, replaceFile } from './files.js';
-import type { Made } from './making.js';
-import { leavesIn, signAgain, subjectToSign, type Leaf } from './renewal.js';
+import type { Issued } from './issue.js';
+import { leavesIn, reissue, subjectToSign, type Leaf } from './renewal.js';
 
 /**
  * 1: trust the new CA alongside the old one, which still signs, because others do not trust the new one yet.
@@ -25,25 +25,25 @@ import { leavesIn, signAgain, subjectToSign, type Leaf } from './renewal.js';
 export type RotationStep = 1 | 2 | 3;
 
 /** The step to run or finish next. Throws `UsageError` or `CONFIG` with the file name. */
-export function nextStep(folder: string, nowMs: number): RotationStep {
-  if (isNextTrusted(folder)) return 2;
-  const signer = new Signer(folder, nowMs);
+export function nextStep(directory: string, nowMs: number): RotationStep {
+  if (isNextTrusted(directory)) return 2;
+  const signer = new Signer(directory, nowMs);
   if (signer.own.length === 1) return 1;
-  expectNewest(folder, signer);
-  return oldLeavesIn(folder, signer).length === 0 ? 3 : 2;
+  expectNewest(directory, signer);
+  return oldLeavesIn(directory, signer).length === 0 ? 3 : 2;
 }
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
-export function takeStep(folder: string, step: RotationStep, nowMs: number): Made[] {
-  const { authorities, authorityKey, nextKey } = commonFiles(folder);
-  if (step === 2 && isNextTrusted(folder)) moveFile(nextKey, authorityKey);
-  const signer = new Signer(folder, nowMs);
+export function takeStep(directory: string, step: RotationStep, nowMs: number): Issued[] {
+  const { authorities, authorityKey, nextKey } = commonFiles(directory);
+  if (step === 2 && isNextTrusted(directory)) moveFile(nextKey, authorityKey);
+  const signer = new Signer(directory, nowMs);
   switch (step) {
     case 1:
-      addAuthority(folder, signer, nowMs);
+      addCa(directory, signer, nowMs);
       return [];
     case 2:
-      return oldLeavesIn(folder, signer).map(([leaf, subject]) => signAgain(signer, leaf, subject, nowMs));
+      return oldLeavesIn(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
     case 3: {
       const isOld = (one: X509Certificate): boolean =>
         one !== signer.authority.certificate && signer.own.includes(one);
@@ -56,40 +56,40 @@ export function takeStep(folder: string, step: RotationStep, nowMs: number): Mad
   }
 }
 
-function isNextTrusted(folder: string): boolean {
-  const { nextKey } = commonFiles(folder);
+function isNextTrusted(directory: string): boolean {
+  const { nextKey } = commonFiles(directory);
   if (!existsSync(nextKey)) return false;
   const key = readKeyFile(nextKey);
-  return trustedIn(folder).some((one) => one.checkPrivateKey(key));
+  return trustedIn(directory).some((one) => one.checkPrivateKey(key));
 }
 
 /** Checks that the signing CA is the newest. Otherwise step 3 would keep the old CA and drop the new one. */
-function expectNewest(folder: string, { own, authority }: Signer): void {
+function expectNewest(directory: string, { own, authority }: Signer): void {
   const sinceMs = Date.parse(authority.certificate.validFrom);
   const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
-  const { authorities, authorityKey, nextKey } = commonFiles(folder);
+  const { authorities, authorityKey, nextKey } = commonFiles(directory);
   throw new UsageError(
     `${authorityKey} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${authorities}`,
   );
 }
 
-function addAuthority(folder: string, { cluster, authority }: Signer, nowMs: number): void {
-  const { authorities, nextKey } = commonFiles(folder);
+function addCa(directory: string, { cluster, authority }: Signer, nowMs: number): void {
+  const { authorities, nextKey } = commonFiles(directory);
   if (cluster === undefined) {
     throw new UsageError(
       `the CA in ${authorities} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
   // An interrupted attempt may have created the key already.
-  if (!existsSync(nextKey)) createFile(nextKey, pemOf(makeKey()), 'secret');
-  const pem = makeAuthority(cluster, readKeyFile(nextKey), validAgain(authority.certificate, nowMs));
+  if (!existsSync(nextKey)) createFile(nextKey, pemOf(generateKey()), 'secret');
+  const pem = createCa(cluster, readKeyFile(nextKey), renewedValidity(authority.certificate, nowMs));
   replaceFile(authorities, `${readText(authorities).text.trimEnd()}\n${pem}`, 'open');
 }
 
 /** The renewable certificates that the current CA did not sign. */
-function oldLeavesIn(folder: string, signer: Signer): (readonly [Leaf, Subject])[] {
-  return leavesIn(folder).flatMap((leaf) => {
+function oldLeavesIn(directory: string, signer: Signer): (readonly [Leaf, Subject])[] {
+  return leavesIn(directory).flatMap((leaf) => {
     if (isSignedBy(leaf.certificate, signer.authority.certificate)) return [];
     const subject = subjectToSign(signer, leaf);
     return typeof subject === 'string' ? [] : [[leaf, subject] as const];

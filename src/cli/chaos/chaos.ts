@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { assertNever } from '../../base/assert.js';
 import { connect } from '../../client/index.js';
 import type { ObservedNode } from '../../chaos/observer.js';
-import { counted } from '../../chaos/words.js';
-import { anyone, Links } from '../../chaos/links.js';
+import { formatCount } from '../../chaos/format.js';
+import { anyDialer, Links } from '../../chaos/links.js';
 import {
-  certifiedFaults,
+  tlsFaults,
   clientSideFaults,
   defaultFaults,
   faultKinds,
@@ -20,8 +20,8 @@ import {
   type FaultName,
 } from '../../chaos/plan.js';
 import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
-import { judge, type Verdict } from '../../chaos/verdict.js';
-import { ChaosFolder } from './folder.js';
+import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
+import { ChaosOutput } from './output-directory.js';
 import { Mirroring } from './mirroring.js';
 import { ChaosProcesses, launchLoad } from './processes.js';
 import { visible } from '../terminal/escapes.js';
@@ -29,7 +29,7 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { freePorts } from '../local-cluster.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { integerParser, wordListParser } from '../terminal/options.js';
-import { paint, say, writeJson, writeLine } from '../terminal/output.js';
+import { paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 
 interface ChaosFlags {
@@ -55,8 +55,8 @@ const whyNotLonger = 'all operations are kept in memory and checked at once';
 const loadProcesses = 3;
 
 export function addChaosCommand(program: Command): void {
-  const count = (flags: string, words: string, least: number, most: number): Option =>
-    new Option(flags, words).argParser(integerParser(least, most));
+  const count = (flags: string, description: string, min: number, max: number): Option =>
+    new Option(flags, description).argParser(integerParser(min, max));
   program
     .command('chaos')
     .description('inject faults into a cluster of real processes and check its guarantees')
@@ -170,25 +170,25 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
     (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
   const nodes = endpoints === undefined ? await ownNodes(flags.nodes ?? 3) : await membersOf(endpoints);
   const plan = makePlan({ seed, nodes: nodes.length, durationMs, faults });
-  const folder = new ChaosFolder(flags.out, plan, () => session.onIncomplete());
-  const session = new ChaosSession(flags, folder, nodes);
+  const output = new ChaosOutput(flags.out, plan, () => session.onIncomplete());
+  const session = new ChaosSession(flags, output, nodes);
   const { evidence, verdict } = await session.run();
-  const report = await folder.finish(evidence, verdict);
+  const report = await output.finish(evidence, verdict);
   if (flags.json === true) await writeJson(report);
-  else for (const line of folder.summary(evidence, verdict)) await writeLine(line);
-  return exitCodeFor(verdict, folder.incomplete === undefined, flags.floors === true);
+  else for (const line of output.summary(evidence, verdict)) await writeLine(line);
+  return exitCodeFor(verdict, output.incomplete === undefined, flags.floors === true);
 }
 
-/** The exit code of the worst finding. With `hasFloors`, insufficient coverage is also a failure. */
+/** The exit code of the worst finding. With `checksCoverage`, insufficient coverage is also a failure. */
 export function exitCodeFor(
   { result, checks, tested }: Verdict,
   isComplete: boolean,
-  hasFloors: boolean,
+  checksCoverage: boolean,
 ): number {
   if (!isComplete && result !== 'violated') return exitCodes.failure;
   switch (result) {
     case 'holds':
-      return hasFloors && !tested.isEnough ? exitCodes.failure : exitCodes.ok;
+      return checksCoverage && !tested.isEnough ? exitCodes.failure : exitCodes.ok;
     case 'violated': {
       const broken = new Set(checks.filter((check) => check.result === 'violated').map(({ about }) => about));
       if (broken.has('safety')) return exitCodes.safety;
@@ -206,9 +206,9 @@ export function exitCodeFor(
 /** The faults given by `--faults`, or the defaults that apply to this cluster. */
 function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly FaultName[] {
   if (endpoints === undefined) {
-    const certified = faults?.find((name) => certifiedFaults.includes(name));
+    const certified = faults?.find((name) => tlsFaults.includes(name));
     if (certified !== undefined && !tls) throw new UsageError(`--faults ${certified} needs --tls`);
-    return faults ?? (tls ? [...defaultFaults, ...certifiedFaults] : defaultFaults);
+    return faults ?? (tls ? [...defaultFaults, ...tlsFaults] : defaultFaults);
   }
   const other = faults?.find((name) => !clientSideFaults.includes(name));
   if (other === undefined) return faults ?? clientSideFaults;
@@ -223,7 +223,9 @@ async function ownNodes(count: number): Promise<ObservedNode[]> {
 }
 
 async function membersOf(endpoints: readonly string[]): Promise<ObservedNode[]> {
-  say('using a running cluster: no faults are injected into its processes or the links between its nodes');
+  printMessage(
+    'using a running cluster: no faults are injected into its processes or the links between its nodes',
+  );
   const client = await connect({ endpoints });
   try {
     const { nodes } = await client.status();
@@ -236,21 +238,21 @@ async function membersOf(endpoints: readonly string[]): Promise<ObservedNode[]> 
 /** One chaos run, from starting the proxies to the verdict. */
 class ChaosSession {
   private readonly flags: ChaosFlags;
-  private readonly folder: ChaosFolder;
+  private readonly output: ChaosOutput;
   private readonly nodes: readonly ObservedNode[];
   private chaosRun: ChaosRun | undefined;
   private processes: ChaosProcesses | undefined;
   private progress: Progress | undefined;
   private startedAtMs = 0;
 
-  constructor(flags: ChaosFlags, folder: ChaosFolder, nodes: readonly ObservedNode[]) {
+  constructor(flags: ChaosFlags, output: ChaosOutput, nodes: readonly ObservedNode[]) {
     this.flags = flags;
-    this.folder = folder;
+    this.output = output;
     this.nodes = nodes;
   }
 
   async run(): Promise<{ evidence: ChaosEvidence; verdict: Verdict }> {
-    const { folder } = this;
+    const { output } = this;
     const onSignal = (): void => this.onSignal();
     const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
     for (const signal of signals) process.on(signal, onSignal);
@@ -258,16 +260,16 @@ class ChaosSession {
       const options = await this.prepare();
       const run = new ChaosRun(options);
       this.chaosRun = run;
-      say(
-        `seed ${options.plan.seed}, ${counted(options.plan.faults.length, 'fault')} planned, ` +
-          `output in ${folder.path}`,
+      printMessage(
+        `seed ${options.plan.seed}, ${formatCount(options.plan.faults.length, 'fault')} planned, ` +
+          `output in ${output.path}`,
       );
-      if (folder.incomplete !== undefined) run.interrupt();
+      if (output.incomplete !== undefined) run.interrupt();
       const evidence = await run.run();
       this.progress?.end();
-      this.isJudging = true;
-      say('checking the history');
-      return { evidence, verdict: judge(evidence) };
+      this.isChecking = true;
+      printMessage('checking the history');
+      return { evidence, verdict: evaluateRun(evidence) };
     } finally {
       this.progress?.end();
       for (const signal of signals) process.off(signal, onSignal);
@@ -275,8 +277,8 @@ class ChaosSession {
   }
 
   private async prepare(): Promise<ChaosOptions> {
-    const { flags, folder, nodes } = this;
-    const { plan } = folder;
+    const { flags, output, nodes } = this;
+    const { plan } = output;
     const own = flags.endpoints === undefined;
     const loadIds = Array.from(
       { length: Math.min(loadProcesses, flags.clients) },
@@ -284,25 +286,25 @@ class ChaosSession {
     );
     const links = new Links(
       nodes,
-      [...(own ? [...nodes.map(({ id }) => id), anyone] : []), ...loadIds],
+      [...(own ? [...nodes.map(({ id }) => id), anyDialer] : []), ...loadIds],
       plan.seed,
     );
     await links.listen();
     if (own) {
       this.processes = new ChaosProcesses({
-        directory: join(folder.path, 'data'),
-        logDirectory: join(folder.path, 'logs'),
+        directory: join(output.path, 'data'),
+        logDirectory: join(output.path, 'logs'),
         ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
         links,
         tls: flags.tls === true,
-        onLogError: (error) => folder.cannotWrite(error),
-        onDamageNoticed: (nodeId) => this.chaosRun?.damageNoticed(nodeId),
+        onLogError: (error) => output.cannotWrite(error),
+        onDamageNoticed: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
         onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
         onUnexpectedExit: (exit) => {
           // Ctrl-C also kills a child that has not yet moved to its own process group.
           if (this.interrupted && exit.how === 'SIGINT') return;
           const line = `${exit.nodeId} exited unexpectedly with ${exit.how}: ${exit.lastLine}`;
-          this.tell(paint('red', visible(line)));
+          this.report(paint('red', visible(line)));
           this.chaosRun?.nodeEnded(exit);
         },
       });
@@ -322,46 +324,46 @@ class ChaosSession {
       mirror:
         flags.mirror === true
           ? new Mirroring({
-              directory: join(folder.path, 'data', 'mirror'),
+              directory: join(output.path, 'data', 'mirror'),
               endpoints: nodes.map(({ address }) => address),
               tls: processes?.tls,
               prefix: keyPrefix,
             })
           : undefined,
       launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),
-      onOperations: (operations) => folder.addOperations(operations),
-      onOrders: (orders) => folder.addOrders(orders),
-      onFault: (record) => folder.addFault(record),
-      onPhase: (words, isLoad) => this.onPhase(words, isLoad),
+      onOperations: (operations) => output.addOperations(operations),
+      onOrders: (orders) => output.addOrders(orders),
+      onFault: (record) => output.addFault(record),
+      onPhase: (description, isLoad) => this.onPhase(description, isLoad),
     };
   }
 
-  private onPhase(words: string, isLoad = false): void {
+  private onPhase(description: string, isLoad = false): void {
     this.progress?.end();
     this.startedAtMs = performance.now();
-    const { durationMs } = this.folder.plan;
-    this.progress = new Progress(words, () => {
+    const { durationMs } = this.output.plan;
+    this.progress = new Progress(description, () => {
       const elapsedMs = performance.now() - this.startedAtMs;
       if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;
       return `${bar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
     });
   }
 
-  private tell(line: string): void {
-    if (this.progress === undefined) say(line);
+  private report(line: string): void {
+    if (this.progress === undefined) printMessage(line);
     else this.progress.interrupt(line);
   }
 
   /** Stops the run when its history cannot be written. The history so far is still checked. */
   onIncomplete(): void {
-    if (this.isJudging) return;
-    this.tell(paint('red', `stopping, since output cannot be written: ${this.folder.incomplete}`));
+    if (this.isChecking) return;
+    this.report(paint('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
     this.chaosRun?.interrupt();
   }
 
   private interrupted = false;
   /** The run has ended, so later write errors are reported only in the summary. */
-  private isJudging = false;
+  private isChecking = false;
 
   private onSignal(): void {
     if (this.interrupted) {
@@ -369,7 +371,7 @@ class ChaosSession {
       process.exit(exitCodes.interrupted);
     }
     this.interrupted = true;
-    this.tell(
+    this.report(
       'stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)',
     );
     if (this.chaosRun === undefined) process.exit(exitCodes.interrupted);

@@ -4,8 +4,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { pause } from '../../chaos/clock.js';
-import type { Mirrored, MirrorControl } from '../../chaos/control.js';
-import { readAgain } from '../../chaos/credentials.js';
+import type { MirrorResult, MirrorControl } from '../../chaos/control.js';
+import { reloadingTls } from '../../chaos/credentials.js';
 import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { freePorts, LocalCluster } from '../local-cluster.js';
 import { isMirrored } from '../mirror/copy.js';
@@ -24,11 +24,11 @@ export interface MirroringOptions {
 }
 
 /** Delay before restarting a mirror that has failed. */
-const againMs = 200;
+const retryMs = 200;
 /** Timeout of the switch-over. Little is left to copy once writes have stopped. */
 const takeOverMsMax = 60_000;
 /** How long to wait for the mirror to start. After that it keeps trying while the run proceeds. */
-const beginMsMax = 60_000;
+const startMsMax = 60_000;
 
 /** The resources of a started mirror. */
 interface Sides {
@@ -42,7 +42,7 @@ export class Mirroring implements MirrorControl {
   private readonly ending = new AbortController();
   private sides: Sides | undefined;
   private following: Promise<unknown> = Promise.resolve();
-  private isAnew = false;
+  private mustOverwrite = false;
   private timesAnew = 0;
   /** The reason to report if the switch-over does not complete. */
   private trouble = 'it did not finish in time';
@@ -66,17 +66,17 @@ export class Mirroring implements MirrorControl {
       cluster,
       source: await connect({
         endpoints: [...endpoints],
-        tls: readAgain(tls),
+        tls: reloadingTls(tls),
         endpointsOnly: true,
         lazy: true,
       }),
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
     this.following = this.follow(this.sides, false, this.ending.signal);
-    await untilBegun(this.sides.target, signal);
+    await untilStarted(this.sides.target, signal);
   }
 
-  async finish(signal: AbortSignal): Promise<Mirrored | undefined> {
+  async finish(signal: AbortSignal): Promise<MirrorResult | undefined> {
     const { sides } = this;
     if (sides === undefined) return undefined;
     this.ending.abort();
@@ -102,7 +102,11 @@ export class Mirroring implements MirrorControl {
   }
 
   /** Compares the target with the source at the switch-over revision. */
-  private async compare({ source, target }: Sides, revision: number, signal: AbortSignal): Promise<Mirrored> {
+  private async compare(
+    { source, target }: Sides,
+    revision: number,
+    signal: AbortSignal,
+  ): Promise<MirrorResult> {
     const { prefix } = this.options;
     const wanted = textsOf(await source.range({ prefix, revision, signal }).all());
     const found = textsOf(await target.range({ prefix, signal }).all());
@@ -119,8 +123,8 @@ export class Mirroring implements MirrorControl {
   ): Promise<number | undefined> {
     const range = { prefix: this.options.prefix };
     while (!signal.aborted) {
-      const [overwrite, writer] = [this.isAnew, randomUUID()];
-      this.isAnew = false;
+      const [overwrite, writer] = [this.mustOverwrite, randomUUID()];
+      this.mustOverwrite = false;
       const mirror = new Mirror({
         ...{ source, target, range, overwrite, switchOver, writer, signal },
         env: systemEnv,
@@ -133,11 +137,11 @@ export class Mirroring implements MirrorControl {
         if (!signal.aborted) this.trouble = error.message;
         // The source compacted the needed history or was restored from a backup: do what --overwrite does.
         if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
-          this.isAnew = true;
+          this.mustOverwrite = true;
           this.timesAnew++;
         }
       }
-      await pause(againMs, signal);
+      await pause(retryMs, signal);
     }
     return undefined;
   }
@@ -151,14 +155,14 @@ function textsOf(entries: readonly Entry[]): Map<string, string> {
  * Waits for the mirror's first write. Otherwise it could miss the first faults, or everything before a
  * restore.
  */
-async function untilBegun(target: KvorumClient, signal: AbortSignal): Promise<void> {
-  const endMs = performance.now() + beginMsMax;
+async function untilStarted(target: KvorumClient, signal: AbortSignal): Promise<void> {
+  const endMs = performance.now() + startMsMax;
   while (!signal.aborted && performance.now() < endMs) {
     try {
       if ((await target.get(recordKey, { signal })) !== undefined) return;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
     }
-    await pause(againMs, signal);
+    await pause(retryMs, signal);
   }
 }

@@ -7,15 +7,15 @@ import { join } from 'node:path';
 import type {
   ChaosNode,
   Departure,
-  LoadEnd,
+  LoadExit,
   LoadProcess,
   NodeControl,
   NodeFailure,
   UnexpectedExit,
 } from '../../chaos/control.js';
-import { defaultFolder } from '../../certificates/folder.js';
+import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { pause } from '../../chaos/clock.js';
-import { anyone, type Links } from '../../chaos/links.js';
+import { anyDialer, type Links } from '../../chaos/links.js';
 import type { LoadReport } from '../../chaos/load/messages.js';
 import type { NodeEventKind } from '../../server/events.js';
 import { renewCertificates } from '../certificates/renewal.js';
@@ -23,14 +23,14 @@ import { nextStep, takeStep } from '../certificates/rotation.js';
 import { hasOwnGroup, LocalCluster } from '../local-cluster.js';
 import { logRecord } from '../terminal/log-lines.js';
 import { commandPath } from '../terminal/paths.js';
-import { Newcomers, removeData } from './newcomers.js';
+import { MemberChurn, removeData } from './member-churn.js';
 import { Restoration } from './restoration.js';
 
 /** The hidden command that load processes run. */
 export const loadCommandName = 'chaos-load';
 
 /** Polling interval while waiting for all nodes to reload their certificates. */
-const lookMs = 50;
+const pollMs = 50;
 
 /** Small logs and frequent snapshots, so that a one-minute run reaches states that normally take days. */
 const nodeConfig = {
@@ -59,13 +59,13 @@ export interface ChaosClusterOptions {
 export class ChaosProcesses implements NodeControl {
   readonly nodes: readonly ChaosNode[];
   private readonly cluster: LocalCluster;
-  private readonly newcomers: Newcomers;
+  private readonly churn: MemberChurn;
   private readonly restoration: Restoration;
   private readonly logs = new Map<string, WriteStream>();
   private readonly loads = new Set<LoadProcess>();
   private readonly paused = new Set<string>();
   /** How many times each node has loaded its certificates, at startup or on reload. */
-  private readonly readings = new Map<string, number>();
+  private readonly certificateLoads = new Map<string, number>();
   private isRenewing = false;
   /** The fatal error that each node's current process has logged, if any. */
   private readonly failures = new Map<string, NodeFailure>();
@@ -86,19 +86,19 @@ export class ChaosProcesses implements NodeControl {
       addressSeenBy: (nodeId, other) => links.addressSeenBy(nodeId, other.id),
       flagsOf: (nodeId) => [
         ...['--chaos-folder', chaosFolder(nodeId), '--listen', this.addressOf(nodeId)],
-        ...this.newcomers.flagsOf(nodeId),
+        ...this.churn.flagsOf(nodeId),
         ...this.restoration.flagsOf(nodeId),
       ],
       onLine: (nodeId, line) => {
         this.log(nodeId, line);
-        this.hear(nodeId, line);
+        this.handleLogLine(nodeId, line);
       },
       onExit: (nodeId, { code, signal, expected, lastLines }) => {
         const how = signal ?? `code ${code}`;
         this.log(nodeId, `-- ended with ${how}${expected ? '' : ', by itself'}`);
         const failure = this.failures.get(nodeId);
         this.failures.delete(nodeId);
-        if (expected || this.newcomers.mayEnd(nodeId)) return;
+        if (expected || this.churn.mayExit(nodeId)) return;
         const lastLine = lastLines.at(-1) ?? '';
         options.onUnexpectedExit({ nodeId, how, lastLine, ...(failure === undefined ? {} : { failure }) });
       },
@@ -110,10 +110,10 @@ export class ChaosProcesses implements NodeControl {
     }
     this.nodes = this.cluster.nodes.map((node) => ({ ...node, chaosFolder: chaosFolder(node.id) }));
     for (const node of this.nodes) mkdirSync(node.chaosFolder, { recursive: true, mode: 0o700 });
-    this.newcomers = new Newcomers({
+    this.churn = new MemberChurn({
       nodes: this.nodes,
       tls: this.tls,
-      addressOf: (nodeId) => links.addressSeenBy(anyone, nodeId),
+      addressOf: (nodeId) => links.addressSeenBy(anyDialer, nodeId),
       start: (nodeId) => this.start(nodeId),
       kill: (nodeId) => this.kill(nodeId),
     });
@@ -158,49 +158,49 @@ export class ChaosProcesses implements NodeControl {
   }
 
   async renewCertificates(
-    replacesAuthority: boolean,
+    rotatesCa: boolean,
     pauseMs: number,
     signal: AbortSignal,
   ): Promise<string | undefined> {
     if (this.tls === undefined || this.isRenewing) return undefined;
     this.isRenewing = true;
-    const folder = join(this.cluster.directory, defaultFolder);
-    const steps = replacesAuthority ? 3 : 1;
+    const directory = join(this.cluster.directory, defaultCertDirectory);
+    const steps = rotatesCa ? 3 : 1;
     try {
       for (let step = 1; step <= steps; step++) {
-        const before = new Map(this.readings);
-        if (replacesAuthority) takeStep(folder, nextStep(folder, Date.now()), Date.now());
-        else renewCertificates(folder, { names: [], isAll: true }, Date.now());
-        while (!signal.aborted && !this.haveRead(before)) await pause(lookMs, signal);
+        const before = new Map(this.certificateLoads);
+        if (rotatesCa) takeStep(directory, nextStep(directory, Date.now()), Date.now());
+        else renewCertificates(directory, { names: [], isAll: true }, Date.now());
+        while (!signal.aborted && !this.haveReloaded(before)) await pause(pollMs, signal);
         if (signal.aborted) return undefined;
         if (step < steps) await pause(pauseMs, signal);
       }
     } finally {
       this.isRenewing = false;
     }
-    return replacesAuthority ? 'CA rotated in three steps' : 'all certificates renewed';
+    return rotatesCa ? 'CA rotated in three steps' : 'all certificates renewed';
   }
 
   /**
    * Whether every running node has reloaded its certificates since `before`. A stopped node loads them at
    * startup.
    */
-  private haveRead(before: ReadonlyMap<string, number>): boolean {
+  private haveReloaded(before: ReadonlyMap<string, number>): boolean {
     return this.nodes.every(({ id }) => {
-      return !this.cluster.isRunning(id) || (this.readings.get(id) ?? 0) > (before.get(id) ?? 0);
+      return !this.cluster.isRunning(id) || (this.certificateLoads.get(id) ?? 0) > (before.get(id) ?? 0);
     });
   }
 
-  takeAway(nodeId: string, departure: Departure): Promise<void> {
-    return this.newcomers.takeAway(nodeId, departure);
+  removeNode(nodeId: string, departure: Departure): Promise<void> {
+    return this.churn.takeAway(nodeId, departure);
   }
 
   join(nodeId: string): Promise<void> {
-    return this.newcomers.join(nodeId);
+    return this.churn.join(nodeId);
   }
 
-  get withoutVote(): string[] {
-    return this.newcomers.withoutVote;
+  get nonVoters(): string[] {
+    return this.churn.withoutVote;
   }
 
   saveBackup(signal: AbortSignal): Promise<number | undefined> {
@@ -214,22 +214,22 @@ export class ChaosProcesses implements NodeControl {
 
   private async endAll(): Promise<void> {
     // Cancel the joins first, because they keep restarting their nodes.
-    this.newcomers.forget();
+    this.churn.forget();
     await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
   }
 
-  async loseAll(): Promise<void> {
+  async destroyAll(): Promise<void> {
     await this.endAll();
     for (const node of this.nodes) removeData(node);
   }
 
   async restore(): Promise<void> {
     this.restoration.begin();
-    await Promise.all(this.nodes.map(({ id }) => this.newcomers.join(id)));
+    await Promise.all(this.nodes.map(({ id }) => this.churn.join(id)));
   }
 
   async stopAll(): Promise<void> {
-    await this.newcomers.stop();
+    await this.churn.stop();
     await this.cluster.stopAll();
     await Promise.all([...this.logs.values()].map((log) => new Promise<void>((done) => log.end(done))));
   }
@@ -239,13 +239,13 @@ export class ChaosProcesses implements NodeControl {
   }
 
   /** Handles a node's log line by its event kind, never by its message text. */
-  private hear(nodeId: string, line: string): void {
+  private handleLogLine(nodeId: string, line: string): void {
     const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onDamageNoticed(nodeId);
     const isReading =
       event === ('certificatesRead' satisfies NodeEventKind) ||
       event === ('nodeStarted' satisfies NodeEventKind);
-    if (isReading) this.readings.set(nodeId, (this.readings.get(nodeId) ?? 0) + 1);
+    if (isReading) this.certificateLoads.set(nodeId, (this.certificateLoads.get(nodeId) ?? 0) + 1);
     if (event === ('leaderChanged' satisfies NodeEventKind)) {
       // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.
       const leader = typeof leaderId === 'string' ? leaderId.replace(/\..*/, '') : undefined;
@@ -276,7 +276,7 @@ export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess 
   });
   const kill = (): void => void child.kill('SIGKILL');
   process.on('exit', kill);
-  const ended = new Promise<LoadEnd>((resolve) => {
+  const ended = new Promise<LoadExit>((resolve) => {
     const end = (isOrdinary: boolean, how: string): void => {
       process.off('exit', kill);
       resolve({ isOrdinary, how });

@@ -6,10 +6,10 @@ import { rename, writeFile } from 'node:fs/promises';
 import { defined } from '../../base/assert.js';
 import { pause } from '../../chaos/clock.js';
 import type { ChaosNode } from '../../chaos/control.js';
-import { readAgain } from '../../chaos/credentials.js';
+import { reloadingTls } from '../../chaos/credentials.js';
 import { connect, KvorumError, type TlsOptions } from '../../client/index.js';
-import { openFolderBackup } from '../../server/backup/folder.js';
-import { ownFolderAt } from '../../server/local-folder.js';
+import { openOfflineBackup } from '../../server/backup/offline.js';
+import { localMemberAt } from '../../server/local-data-dir.js';
 import { ranked } from '../backups/ranking.js';
 
 export interface RestorationOptions {
@@ -20,7 +20,7 @@ export interface RestorationOptions {
 }
 
 /** Delay between attempts to save a backup. */
-const againMs = 200;
+const retryMs = 200;
 
 export class Restoration {
   private readonly options: RestorationOptions;
@@ -34,7 +34,7 @@ export class Restoration {
   flagsOf(nodeId: string): string[] {
     const { nodes, path } = this.options;
     const isDue = this.isLost && nodes[0]?.id === nodeId;
-    const isGone = nodes.every(({ dataDirectory }) => ownFolderAt(dataDirectory) === undefined);
+    const isGone = nodes.every(({ dataDirectory }) => localMemberAt(dataDirectory) === undefined);
     return isDue && isGone ? ['--restore', path] : [];
   }
 
@@ -42,7 +42,7 @@ export class Restoration {
   async save(signal: AbortSignal): Promise<number | undefined> {
     const { nodes, tls } = this.options;
     const endpoints = nodes.map(({ address }) => address);
-    const client = await connect({ endpoints, tls: readAgain(tls), endpointsOnly: true, lazy: true });
+    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
     try {
       while (!signal.aborted) {
         try {
@@ -51,7 +51,7 @@ export class Restoration {
           return backup.header.revision;
         } catch (error) {
           if (!KvorumError.is(error)) throw error;
-          await pause(againMs, signal);
+          await pause(retryMs, signal);
         }
       }
       return undefined;
@@ -70,7 +70,7 @@ export class Restoration {
       if (!nodeIds.includes(nodeId)) continue;
       const path = `${this.options.path}.${nodeId}`;
       const scratchDirectory = `${path}.data`;
-      await using source = await openFolderBackup({ dataDirectory, scratchDirectory, currentOnly: false });
+      await using source = await openOfflineBackup({ dataDirectory, scratchDirectory, currentOnly: false });
       await writeFile(path, source, { mode: 0o600 });
       saved.push({ nodeId, path, header: source.header });
     }

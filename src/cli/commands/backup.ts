@@ -7,7 +7,7 @@ import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
-import { needWholeOutput } from '../terminal/output.js';
+import { requireCompleteOutput } from '../terminal/output.js';
 
 export function addBackupCommands(program: Command): void {
   const backup = program.command('backup').description('save, verify and inspect backups');
@@ -43,7 +43,11 @@ function addSave(backup: Command): void {
       ).argParser(parseRate),
     )
     .action(async (file: string | undefined, flags: SaveFlags) => {
-      const { save, saveFolder, checkTarget }: typeof Save = await import('../backups/save.js');
+      const {
+        save,
+        saveDataDirectory: saveFolder,
+        checkTarget,
+      }: typeof Save = await import('../backups/save.js');
       const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
       if (dataDir !== undefined && from !== undefined) {
         throw new UsageError(
@@ -51,7 +55,7 @@ function addSave(backup: Command): void {
         );
       }
       checkTarget(file);
-      needWholeOutput();
+      requireCompleteOutput();
       await interruptible(async ({ signal }) => {
         const options = { file, rateLimit, json, signal };
         if (dataDir !== undefined) return saveFolder(dataDir, currentOnly === true, options);

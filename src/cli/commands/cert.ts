@@ -2,7 +2,7 @@
 // loaded only when one runs, because the cluster file validator is slow to load.
 
 import { Option, type Command } from 'commander';
-import { defaultFolder } from '../../certificates/folder.js';
+import { defaultCertDirectory } from '../../certificates/file-names.js';
 import type * as Actions from '../certificates/actions.js';
 import { renewedDays, warnedDays } from '../certificates/defaults.js';
 import { integerParser } from '../terminal/options.js';
@@ -27,7 +27,7 @@ const daysMax = 36_500;
 
 function addFlags(command: Command): Command {
   return command
-    .option('--dir, --folder <folder>', 'directory of the certificates', defaultFolder)
+    .option('--dir, --folder <folder>', 'directory of the certificates', defaultCertDirectory)
     .option('--json', 'print JSON: one line per certificate');
 }
 
@@ -63,7 +63,7 @@ function addNode(cert: Command): void {
       'host name or IP address of the nodes, in addition to the one in the cluster file and to localhost; can be repeated',
       repeated,
     )
-    .action(async (ids: string[], flags: Actions.MakingFlags) => (await load()).make('node', ids, flags));
+    .action(async (ids: string[], flags: Actions.IssueFlags) => (await load()).make('node', ids, flags));
 }
 
 function addUser(cert: Command): void {

@@ -8,17 +8,17 @@ import { connect, type KvorumClient } from '../../client/index.js';
 import { membersMax } from '../../server/config/members.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { makeFolder } from '../terminal/folders.js';
+import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 import { LocalCluster, savedPorts, savedTls, takenPort, type NodeExit } from '../local-cluster.js';
 import { readableLogLine } from '../terminal/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
-import { paint, say, writeLine } from '../terminal/output.js';
+import { paint, printMessage, writeLine } from '../terminal/output.js';
 import { commandPath, shortPath } from '../terminal/paths.js';
 import { Progress } from '../terminal/progress.js';
-import { DevWatch, secondsSince, toleranceOf } from './dev-watch.js';
-import { judge, statusLines } from './status.js';
+import { DevMonitor, secondsSince, toleranceOf } from './dev-monitor.js';
+import { assessHealth, statusLines } from './status.js';
 
 /** Offset of the ports that are suggested when one is in use. */
 const otherPortsAfter = 100;
@@ -54,8 +54,8 @@ export function addDevCommand(program: Command): void {
     )
     .action(async (flags: DevFlags) => {
       const ports = choosePorts(flags);
-      await refuseTakenPort(ports);
-      makeFolder('--data-dir', flags.dataDir);
+      await checkPortsFree(ports);
+      makeDirectory('--data-dir', flags.dataDir);
       ignoreInGit(flags.dataDir, ['/cluster.json', '/certs/', ...ports.map((_port, at) => `/n${at + 1}/`)]);
       const session = new DevSession(flags.dataDir, ports, flags.tls === true || savedTls(flags.dataDir));
       process.exitCode = await session.run();
@@ -86,7 +86,7 @@ export function choosePorts(flags: DevFlags): number[] {
 }
 
 /** Throws `UsageError` when one of the ports is taken, before anything is started or written. */
-async function refuseTakenPort(ports: readonly number[]): Promise<void> {
+async function checkPortsFree(ports: readonly number[]): Promise<void> {
   const taken = await takenPort(ports);
   if (taken === undefined) return;
   const { port, code } = taken;
@@ -105,7 +105,7 @@ class DevSession {
   private readonly startedAt = performance.now();
   private progress: Progress | undefined;
   private client: KvorumClient | undefined;
-  private watch: DevWatch | undefined;
+  private monitor: DevMonitor | undefined;
   private ready = false;
   private stopCode: number | undefined;
   /** Resolves `stopRequested`. Assigned in the constructor. */
@@ -139,13 +139,13 @@ class DevSession {
     await Promise.race([this.becomeReady(), this.stopRequested]);
     const stopListening = this.listenToKeys();
     await this.stopRequested;
-    this.watch?.end();
+    this.monitor?.end();
     this.progress.end();
     stopListening();
-    if (this.ready) say('stopping all nodes (press Ctrl-C again to exit immediately)');
+    if (this.ready) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
-    if (this.ready) say(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
-    else if (this.stopCode === exitCodes.ok) say('stopped before the cluster was ready');
+    if (this.ready) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
+    else if (this.stopCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
     return this.stopCode ?? exitCodes.ok;
   }
 
@@ -154,19 +154,19 @@ class DevSession {
     this.client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
     // Shutdown began during the connect, so this client must be closed here.
     if (this.stopCode !== undefined) return this.client.close();
-    this.watch = new DevWatch(this.cluster, this.client, say);
-    const leader = await this.watch.untilLeader();
+    this.monitor = new DevMonitor(this.cluster, this.client, printMessage);
+    const leader = await this.monitor.untilLeader();
     if (this.stopCode !== undefined || leader === undefined) return;
     this.ready = true;
     const { length } = this.cluster.nodes;
     this.progress?.end();
-    const words = `ready after ${secondsSince(this.startedAt)}: ${length} nodes, leader ${leader}`;
-    await writeLine(paint('green', words));
+    const message = `ready after ${secondsSince(this.startedAt)}: ${length} nodes, leader ${leader}`;
+    await writeLine(paint('green', message));
     await writeLine(toleranceOf(length));
-    for (const line of this.invitation()) await writeLine(line);
+    for (const line of this.usageLines()) await writeLine(line);
   }
 
-  private invitation(): string[] {
+  private usageLines(): string[] {
     const endpoints = this.cluster.endpoints.join(',');
     const isDefault = this.cluster.nodes[0]?.address === `127.0.0.1:${defaultDevPort}`;
     const flags = isDefault ? '' : ` --endpoints ${endpoints}`;
@@ -206,7 +206,7 @@ class DevSession {
   private onLine(nodeId: string, line: string): void {
     if (this.stopCode !== undefined) return;
     const text = `${nodeId}: ${readableLogLine(line)}`;
-    if (this.progress === undefined || this.ready) say(text);
+    if (this.progress === undefined || this.ready) printMessage(text);
     else this.progress.interrupt(text);
   }
 
@@ -215,12 +215,14 @@ class DevSession {
     const how = exit.signal === null ? `with code ${exit.code}` : `by ${exit.signal}`;
     if (!this.ready) {
       this.progress?.end();
-      say(paint('red', `${nodeId} ended ${how} before the cluster was ready`));
+      printMessage(paint('red', `${nodeId} ended ${how} before the cluster was ready`));
       this.requestStop(exit.code ?? exitCodes.failure);
       return;
     }
-    say(paint('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; r starts it again' : ''}`));
-    this.report(this.watch?.afterEnd());
+    printMessage(
+      paint('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; r starts it again' : ''}`),
+    );
+    this.report(this.monitor?.afterExit());
   }
 
   /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
@@ -258,20 +260,20 @@ class DevSession {
         this.onSignal();
         break;
       default:
-        say('keys: k kill the leader, r restart stopped nodes, s status, q quit');
+        printMessage('keys: k kill the leader, r restart stopped nodes, s status, q quit');
     }
   }
 
   private report(work: Promise<void> | undefined): void {
     work?.catch((error: unknown) =>
-      say(paint('red', visible(error instanceof Error ? error.message : String(error)))),
+      printMessage(paint('red', visible(error instanceof Error ? error.message : String(error)))),
     );
   }
 
   private async killLeader(): Promise<void> {
     const status = await this.client?.status({ timeoutMs: 1_000 });
     if (status?.leader === undefined || !this.cluster.isRunning(status.leader)) {
-      say('there is no leader to kill at the moment');
+      printMessage('there is no leader to kill at the moment');
       return;
     }
     this.cluster.signal(status.leader, 'SIGKILL');
@@ -279,11 +281,11 @@ class DevSession {
 
   private restartDown(): void {
     const down = this.cluster.nodes.filter((node) => !this.cluster.isRunning(node.id));
-    if (down.length === 0) say('all nodes are running');
+    if (down.length === 0) printMessage('all nodes are running');
     for (const node of down) {
-      say(`restarting ${node.id}`);
+      printMessage(`restarting ${node.id}`);
       this.cluster.start(node.id);
-      this.report(this.watch?.afterStart(node.id));
+      this.report(this.monitor?.afterStart(node.id));
     }
   }
 
@@ -291,7 +293,7 @@ class DevSession {
     const status = await this.client?.status({ timeoutMs: 1_000 });
     if (status === undefined) return;
     for (const line of statusLines(status)) await writeLine(line);
-    await writeLine(judge(status).words);
+    await writeLine(assessHealth(status).words);
   }
 }
 

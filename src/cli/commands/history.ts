@@ -11,7 +11,7 @@ import {
   type ClientFlags,
 } from '../terminal/options.js';
 import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
-import { addRangeFlags, keyWords, rangeOf, type RangeFlags } from './keys.js';
+import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from './keys.js';
 
 export function addHistoryCommands(program: Command): void {
   addHistory(program);
@@ -29,7 +29,7 @@ interface HistoryFlags extends ClientFlags {
 function addHistory(program: Command): void {
   addClientFlags(program.command('history'))
     .description('show the changes of a key, newest first; each line has the revision, a tab and the value')
-    .argument('<key>', keyWords, parseKey)
+    .argument('<key>', keyHelp, parseKey)
     .option('--limit <count>', 'maximum number of changes', integerParser(1, 10_000), 100)
     .option('--revision <revision>', "start from the key's state at this revision", integerParser(1))
     .action(async (key: Uint8Array, { limit, revision, ...flags }: HistoryFlags) => {

@@ -2,7 +2,7 @@
 // warns about flags that can no longer take effect.
 
 import { KvorumError, type KvorumClient } from '../../client/index.js';
-import type { OwnFolder } from '../../server/life/own-folder.js';
+import type { LocalMember } from '../../server/lifecycle/join.js';
 import type { RunningServer } from '../../server/server.js';
 
 const pollMs = 100;
@@ -49,14 +49,14 @@ export async function correctAddress({ client, server, options, wait, say }: Joi
 
 /** A warning when a member without a vote is started with another `--replace` or `--learner` than at first. */
 export async function ignoredJoinFlags(
-  folder: OwnFolder,
+  directory: LocalMember,
   {
     replace: replaces,
     learner: isLearner = false,
   }: { readonly replace?: string; readonly learner?: boolean },
 ): Promise<string | undefined> {
-  const { joinedOtherwise } = await import('../../server/members/join-terms.js');
-  const fact = joinedOtherwise(folder, { replaces, isLearner });
+  const { describeJoinMismatch: joinedOtherwise } = await import('../../server/members/join-retry.js');
+  const fact = joinedOtherwise(directory, { replaces, isLearner });
   if (fact === undefined) return undefined;
   return `warning: ${fact}, and that still applies: use kvorum member replace, promote or remove to change it`;
 }

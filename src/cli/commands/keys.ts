@@ -30,7 +30,7 @@ interface ReadFlags extends ClientFlags {
 }
 
 /** The help text of every key argument. */
-export const keyWords = 'the key, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
+export const keyHelp = 'the key, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
 
 export function addKeyCommands(program: Command): void {
   addPut(program);
@@ -50,7 +50,7 @@ interface PutFlags extends ClientFlags, GuardFlags {
 function addPut(program: Command): void {
   addGuardFlag(addClientFlags(program.command('put')))
     .description('write a key; prints the revision of the write')
-    .argument('<key>', keyWords, parseKey)
+    .argument('<key>', keyHelp, parseKey)
     .argument('<value>', 'the value, taken literally, or - to read its bytes from stdin')
     .addOption(
       new Option(
@@ -87,7 +87,7 @@ function addPut(program: Command): void {
 function addGet(program: Command): void {
   addReadFlags(addClientFlags(program.command('get')))
     .description('read a key and print its value; a pipe or file receives the exact bytes')
-    .argument('<key>', keyWords, parseKey)
+    .argument('<key>', keyHelp, parseKey)
     .action(async (key: Uint8Array, flags: ReadFlags) => {
       const entry = await withClient(flags, (client) => client.get(key, readOptions(flags)));
       if (flags.json) await writeJson(entry === undefined ? absentToJson(key) : entryToJson(entry));
@@ -110,7 +110,7 @@ function readableValue(value: Uint8Array): string {
 function addDelete(program: Command): void {
   addGuardFlag(addRangeFlags(addClientFlags(program.command('delete'))))
     .description('delete a key, or every key of a range; prints how many were deleted')
-    .argument('[key]', keyWords, parseKey)
+    .argument('[key]', keyHelp, parseKey)
     .action(async (key: Uint8Array | undefined, flags: ClientFlags & RangeFlags & GuardFlags) => {
       const range = rangeOf(flags);
       if ((key === undefined) === (range === undefined)) {
@@ -172,7 +172,8 @@ function addCount(program: Command): void {
 }
 
 export function addRangeFlags(command: Command): Command {
-  const bound = (flags: string, words: string): Option => new Option(flags, words).argParser(parseKey);
+  const bound = (flags: string, description: string): Option =>
+    new Option(flags, description).argParser(parseKey);
   return command
     .addOption(bound('--prefix <key>', 'select the keys with this prefix'))
     .addOption(bound('--start <key>', 'start of the range (inclusive)'))

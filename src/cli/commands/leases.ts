@@ -14,7 +14,7 @@ import {
 } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 
-const idWords = 'the lease ID, as printed by grant and list';
+const idHelp = 'the lease ID, as printed by grant and list';
 export const parseLeaseId = integerParser(1);
 
 export function addLeaseCommands(program: Command): void {
@@ -23,7 +23,7 @@ export function addLeaseCommands(program: Command): void {
     .description('manage leases, which delete their keys unless they are renewed');
   addList(lease);
   addGrant(lease);
-  addKeep(lease);
+  addKeepAlive(lease);
   addRevoke(lease);
   addKeys(lease);
 }
@@ -56,18 +56,18 @@ function addGrant(lease: Command): void {
     });
 }
 
-function addKeep(lease: Command): void {
+function addKeepAlive(lease: Command): void {
   addClientFlags(lease.command('keep'))
     .alias('keep-alive')
     .description('keep a lease alive until Ctrl-C')
-    .argument('<id>', idWords, parseLeaseId)
+    .argument('<id>', idHelp, parseLeaseId)
     .option('--once', 'renew the lease once and exit')
     .action(async (id: number, flags: ClientFlags & { readonly once?: boolean }) => {
-      await withClient(flags, (client) => keep(client, id, flags));
+      await withClient(flags, (client) => keepAlive(client, id, flags));
     });
 }
 
-async function keep(
+async function keepAlive(
   client: KvorumClient,
   id: number,
   flags: ClientFlags & { readonly once?: boolean },
@@ -93,7 +93,7 @@ async function keep(
 function addRevoke(lease: Command): void {
   addClientFlags(lease.command('revoke'))
     .description('revoke a lease and delete its keys; prints how many were deleted')
-    .argument('<id>', idWords, parseLeaseId)
+    .argument('<id>', idHelp, parseLeaseId)
     .action(async (id: number, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };
       const deleted = await withClient(flags, (client) => client.revokeLease(id, options));
@@ -105,7 +105,7 @@ function addRevoke(lease: Command): void {
 function addKeys(lease: Command): void {
   addClientFlags(lease.command('keys'))
     .description('list the keys attached to a lease')
-    .argument('<id>', idWords, parseLeaseId)
+    .argument('<id>', idHelp, parseLeaseId)
     .action(async (id: number, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };
       const keys = await withClient(flags, (client) => client.leaseKeys(id, options));

@@ -4,9 +4,9 @@
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../terminal/escapes.js';
-import { CommandEnd, Finding, UsageError } from '../terminal/exit-codes.js';
+import { ChildExitError, Finding, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
-import { endOf, interruptible } from '../terminal/interruption.js';
+import { untilAborted, interruptible } from '../terminal/interruption.js';
 import {
   addClientFlags,
   connectionVariables,
@@ -17,8 +17,8 @@ import {
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
-import { entryToJson, say, writeJson, writeLine } from '../terminal/output.js';
-import { runWhileHeld } from './held-command.js';
+import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { runWhileHeld } from './child-process.js';
 
 interface HoldFlags extends ClientFlags {
   readonly ttl: number;
@@ -38,9 +38,9 @@ export function addLockCommands(program: Command): void {
 }
 
 function addTtlFlag(command: Command): Command {
-  const words = 'lease TTL, which is how long others wait if this process dies or is disconnected';
+  const description = 'lease TTL, which is how long others wait if this process dies or is disconnected';
   return command.addOption(
-    timeOption('--ttl <time>', words).argParser(parseTtl).default(defaultTtlMs, '15s'),
+    timeOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'),
   );
 }
 
@@ -87,8 +87,8 @@ async function hold(
     const { signal } = interruption;
     const run = async (lock: Term): Promise<number> => {
       if (command.length > 0) return runWhileHeld(lock, command, connectionVariables(flags), interruption);
-      await tell(lock, flags);
-      await Promise.race([endOf(signal), endOf(lock.signal)]);
+      await printTerm(lock, flags);
+      await Promise.race([untilAborted(signal), untilAborted(lock.signal)]);
       return 0;
     };
     const exitCode = await client
@@ -99,11 +99,11 @@ async function hold(
           ? new Finding('lockLost', `the lock ${name} was lost`)
           : error;
       });
-    if (exitCode !== 0) throw new CommandEnd(exitCode);
+    if (exitCode !== 0) throw new ChildExitError(exitCode);
   });
 }
 
-async function tell(term: Term, { json }: ClientFlags): Promise<void> {
+async function printTerm(term: Term, { json }: ClientFlags): Promise<void> {
   const { name, key, token } = term;
   if (json) await writeJson({ name, key, token });
   else await writeLine(guardText(term));
@@ -133,12 +133,12 @@ function addElect(program: Command): void {
       if (flags.observe && (flags.value !== undefined || command.length > 0)) {
         throw new UsageError('--observe cannot be used with --value or a command');
       }
-      const act = flags.observe ? observe : stand;
+      const act = flags.observe ? observe : campaign;
       await withClient(flags, (client) => act(client, name, flags, command), { needsLeader: true });
     });
 }
 
-async function stand(
+async function campaign(
   client: KvorumClient,
   name: string,
   flags: ElectFlags,
@@ -151,17 +151,17 @@ async function stand(
       let exitCode = 0;
       if (command.length > 0) {
         exitCode = await runWhileHeld(term, command, connectionVariables(flags), interruption);
-        if (!term.isHeld) interruption.heedPassedTermination();
+        if (!term.isHeld) interruption.applyForwardedTermination();
       } else {
-        await tell(term, flags);
-        await endOf(term.signal);
+        await printTerm(term, flags);
+        await untilAborted(term.signal);
       }
       if (!term.isHeld && !signal.aborted && !flags.json)
-        say(`lost the leadership of ${name}; campaigning again`);
+        printMessage(`lost the leadership of ${name}; campaigning again`);
       return exitCode;
     };
     const exitCode = await client.lead(name, runTerm, { ttlMs, value, signal });
-    if (exitCode !== 0) throw new CommandEnd(exitCode);
+    if (exitCode !== 0) throw new ChildExitError(exitCode);
   });
 }
 

@@ -65,16 +65,16 @@ function addToken(member: Command): void {
     .addOption(timeOption('--ttl <time>', 'how long the token is valid').default(3_600_000, '1h'))
     .option('--json', 'print JSON: one document, or one line per record')
     .action(async ({ dataDir, ttl, json }: TokenFlags) => {
-      const { makeJoinToken } = await import('../../server/local-folder.js');
+      const { makeJoinToken } = await import('../../server/local-data-dir.js');
       const token = makeJoinToken(dataDir, ttl);
       if (json) await writeJson({ token, ttlMs: ttl });
       else await writeLine(token);
     });
 }
 
-function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', words: string): void {
+function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', description: string): void {
   addClientFlags(member.command(name))
-    .description(words)
+    .description(description)
     .argument('<id>', "the member's ID, as printed by list")
     .action((id: string, flags: ClientFlags) =>
       change(flags, { [name]: id }, async (client, before, options) => {

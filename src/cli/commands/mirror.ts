@@ -12,11 +12,11 @@ import { interruptible } from '../terminal/interruption.js';
 import {
   addClientFlags,
   fileOption,
-  parseFilled,
+  parseNonEmpty,
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
-import { say, writeJson } from '../terminal/output.js';
+import { printMessage, writeJson } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
 import { addRangeFlags, rangeOf, type RangeFlags } from './keys.js';
 
@@ -32,7 +32,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
 }
 
 /** Interval between progress lines with `--json`. */
-const tellMs = 1_000;
+const reportMs = 1_000;
 
 export function addMirrorCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('mirror')))
@@ -45,7 +45,7 @@ export function addMirrorCommand(program: Command): void {
         'the target cluster: host:port of one or more nodes, or a name from clusters.json',
       )
         // Every address contains a colon, so anything else is a cluster name.
-        .argParser((text) => (text.includes(':') ? parseEndpoints(text) : parseFilled(text)))
+        .argParser((text) => (text.includes(':') ? parseEndpoints(text) : parseNonEmpty(text)))
         .makeOptionMandatory(),
     )
     .addOption(fileOption('--to-ca <file>', 'like --ca, for the target'))
@@ -101,10 +101,10 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
     takeOverModule.takeOver(target, signal),
   );
   const { phase, revision, partial } = record;
-  for (const warning of warnings) say(warning);
+  for (const warning of warnings) printMessage(warning);
   if (flags.json) await writeJson({ phase, revision, partial });
   else
-    say(
+    printMessage(
       `the target has taken over at revision ${revision} of the source; later writes to the source are not in it`,
     );
 }
@@ -121,36 +121,36 @@ async function follow(
   { json, overwrite, switchOver }: MirrorFlags,
   signal: AbortSignal,
 ): Promise<void> {
-  const tell = (): void => {
+  const report = (): void => {
     const progress = mirror.progress();
     if (progress !== undefined) void writeJson(progress);
   };
-  const telling = json ? setInterval(tell, tellMs) : undefined;
-  const shown = json ? undefined : new Progress('mirroring', () => wordsOf(mirror.progress()));
+  const reportTimer = json ? setInterval(report, reportMs) : undefined;
+  const shown = json ? undefined : new Progress('mirroring', () => describeProgress(mirror.progress()));
   try {
     await mirror.run();
   } finally {
-    clearInterval(telling);
+    clearInterval(reportTimer);
     shown?.end();
-    if (json) tell();
+    if (json) report();
     else if (signal.aborted) {
       const command = overwrite ? 'the same command without --overwrite' : 'the same command';
-      say(`stopped ${wordsOf(mirror.progress())}; run ${command} to resume`);
+      printMessage(`stopped ${describeProgress(mirror.progress())}; run ${command} to resume`);
     }
   }
-  if (mirror.warning !== undefined) say(mirror.warning);
+  if (mirror.warning !== undefined) printMessage(mirror.warning);
   if (switchOver && !json) {
-    say(`the target is now an independent cluster; it was ${wordsOf(mirror.progress())}`);
+    printMessage(`the target is now an independent cluster; it was ${describeProgress(mirror.progress())}`);
   }
 }
 
-const stateWords = { catchingUp: ', catching up', stalled: ', stalled', ended: '' };
+const stateLabels = { catchingUp: ', catching up', stalled: ', stalled', ended: '' };
 
-function wordsOf(progress: MirrorModule.MirrorProgress | undefined): string {
+function describeProgress(progress: MirrorModule.MirrorProgress | undefined): string {
   if (progress === undefined) return 'at the beginning';
   const { phase, revision, written, state, lagMs, trouble } = progress;
   if (trouble !== undefined) return `at revision ${revision} of the source: ${trouble}`;
   if (phase === 'copying') return `while copying revision ${revision} of the source, ${written} keys written`;
-  const lag = state === 'live' ? `, ${lagMs} ms behind` : stateWords[state];
+  const lag = state === 'live' ? `, ${lagMs} ms behind` : stateLabels[state];
   return `at revision ${revision} of the source${lag}`;
 }

@@ -5,17 +5,17 @@ import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
 import type { BackupFile } from '../../server/backup/file.js';
 import type { RunningServer } from '../../server/server.js';
-import { steadyHeapGrowth } from '../../server/space/heap-growth.js';
-import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-files.js';
+import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
+import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
-import { endProcess, say } from '../terminal/output.js';
-import { followJoin, placeOf, type PlaceFlags } from './start-place.js';
+import { endProcess, printMessage } from '../terminal/output.js';
+import { followJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
-interface StartFlags extends PlaceFlags {
+interface StartFlags extends StartConfigFlags {
   readonly listen?: string;
   readonly health?: string;
   readonly insecure?: boolean;
@@ -96,8 +96,8 @@ export function addStartCommand(program: Command): void {
 }
 
 function memoryBudgetOption(): Option {
-  const words = 'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB)';
-  return new Option('--memory-budget <size>', words).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
+  const text = 'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB)';
+  return new Option('--memory-budget <size>', text).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
 }
 
 async function runStart(flags: StartFlags): Promise<void> {
@@ -110,14 +110,14 @@ async function runStart(flags: StartFlags): Promise<void> {
   void stopRequested.then(() => {
     stopping.abort();
     setTimeout(() => {
-      say(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms, ending now`);
+      printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms, ending now`);
       void endProcess(exitCodes.failure);
     }, stopTimeMs).unref();
   });
   const tooFew = whyNotLoadable(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await import('../../server/server.js');
-  const { name, dataDirectory, readCluster, join } = await placeOf(flags, stopping.signal);
+  const { name, dataDirectory, readCluster, join } = await resolveStartConfig(flags, stopping.signal);
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
   let backup: BackupFile | undefined;
@@ -125,7 +125,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (flags.restore !== undefined) {
       // Check before reading what may be a large file.
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
-      (await import('../../server/local-folder.js')).checkNoMemberAt(dataDirectory);
+      (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
       const { openBackupToRestore } = await import('../../server/backup/file.js');
       backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal);
     }
@@ -146,19 +146,19 @@ async function runStart(flags: StartFlags): Promise<void> {
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
     // A join or restore was interrupted. The next start begins it again.
-    if (flags.restore !== undefined) say(`kvorum ${name}: ${error.message}`);
+    if (flags.restore !== undefined) printMessage(`kvorum ${name}: ${error.message}`);
     return await endProcess(exitCodes.ok);
   } finally {
     await backup?.close();
   }
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, known as ${address}`;
-  const words = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
-  process.stdout.write(`${visible(words)}\n`);
+  const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
+  process.stdout.write(`${visible(text)}\n`);
   void followJoin(flags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
-  if (fatal !== undefined) say(`kvorum ${name} stopped: ${fatal.message}`);
+  if (fatal !== undefined) printMessage(`kvorum ${name} stopped: ${fatal.message}`);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
 }

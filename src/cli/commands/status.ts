@@ -41,17 +41,17 @@ function statusToJson(status: ClusterStatus): Record<string, unknown> {
 /** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */
 export function findingOf(status: ClusterStatus): Finding | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
-  const alarms = [...differences].map((words) => `alarm: ${words}`);
-  const { serving, words } = judge(status);
+  const alarms = [...differences].map((summary) => `alarm: ${summary}`);
+  const { serving, words } = assessHealth(status);
   const { spaceShortage } = status.nodes.find(({ id }) => id === status.leader) ?? {};
-  const refusals = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
-  const faults = [...alarms, ...(serving ? [] : [words]), ...refusals];
+  const rejections = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
+  const faults = [...alarms, ...(serving ? [] : [words]), ...rejections];
   if (faults.length === 0) return undefined;
   return new Finding(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
 /** Whether a majority of the voters has a leader, with a one-line summary. */
-export function judge(status: ClusterStatus): { serving: boolean; words: string } {
+export function assessHealth(status: ClusterStatus): { serving: boolean; words: string } {
   const reachable = status.nodes.filter((node) => node.reachable).length;
   const majority = Math.floor(status.nodes.length / 2) + 1;
   const count = `${reachable} of ${status.nodes.length} nodes reachable`;
@@ -61,8 +61,8 @@ export function judge(status: ClusterStatus): { serving: boolean; words: string 
   if (voters !== undefined) {
     const available = voters.filter((id) => !unavailable.includes(id)).length;
     const needed = Math.floor(voters.length / 2) + 1;
-    const words = `no quorum: ${count}, ${available} of ${voters.length} voters available, ${needed} needed`;
-    if (available < needed) return { serving: false, words };
+    const summary = `no quorum: ${count}, ${available} of ${voters.length} voters available, ${needed} needed`;
+    if (available < needed) return { serving: false, words: summary };
   }
   if (voters === undefined && reachable < majority)
     return { serving: false, words: `no quorum: ${count}, ${majority} needed` };
@@ -94,7 +94,7 @@ const columns: readonly (readonly [name: string, fact: (node: NodeReport) => str
   ['free', ({ diskFreeBytes: bytes }) => (bytes === undefined ? undefined : formatBytes(bytes))],
 ];
 
-const figures = ['term', 'commit', 'applied', 'revision', 'process', 'data', 'log', 'free'];
+const numericColumns = ['term', 'commit', 'applied', 'revision', 'process', 'data', 'log', 'free'];
 
 /** Formats the status as text, with a table at most `width` characters wide. */
 export function statusLines(status: ClusterStatus, width = outputWidth()): string[] {
@@ -102,7 +102,7 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
   const rows = status.nodes.map((node) =>
     columns.map(([, factOf]) => factOf(node) ?? (node.reachable ? 'unknown' : '')),
   );
-  const rightAligned = figures.map((name) => head.indexOf(name));
+  const rightAligned = numericColumns.map((name) => head.indexOf(name));
   const leader = status.leader ?? (status.hasQuorum === true ? 'not reached' : 'none');
   return [
     `cluster ${status.clusterId ?? 'unknown'}, leader ${leader}, term ${status.term}`,

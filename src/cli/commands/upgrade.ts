@@ -5,15 +5,15 @@ import type { Command } from 'commander';
 import { KvorumError, type ClusterStatus } from '../../client/index.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
-import { fitColumns, outputWidth, say, writeJson, writeLine } from '../terminal/output.js';
-import { ask } from '../terminal/question.js';
+import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { ask } from '../terminal/prompt.js';
 import { readWholeStatus } from './status.js';
 
 interface UpgradeFlags extends ClientFlags {
   readonly yes?: boolean;
 }
 
-const noWayDown =
+const irreversibleWarning =
   'The upgrade cannot be undone: afterwards no node of the cluster can run an older version, and no node restored from an older copy of its data can join.';
 
 export function addUpgradeCommand(program: Command): void {
@@ -38,9 +38,9 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
       await writeLine(`the cluster is at format level ${level}, the highest that all of its nodes support`);
     return;
   }
-  if (!flags.json) say(noWayDown);
+  if (!flags.json) printMessage(irreversibleWarning);
   if (flags.yes !== true && !(await isConfirmed(plan, flags.json))) {
-    say('nothing was changed');
+    printMessage('nothing was changed');
     return;
   }
   const formatLevel = await client.raiseFormat(plan.to, { timeoutMs: flags.timeout });
@@ -58,11 +58,11 @@ export type UpgradePlan =
  * is then unknown.
  */
 export function planOf({ nodes, leader }: ClusterStatus): UpgradePlan {
-  const silent = nodes.filter((node) => !node.reachable).map((node) => node.id);
-  if (silent.length > 0) {
+  const unreachable = nodes.filter((node) => !node.reachable).map((node) => node.id);
+  if (unreachable.length > 0) {
     throw new KvorumError(
       'UNAVAILABLE',
-      `no response from ${silent.join(', ')}: every node must be running for an upgrade; start it`,
+      `no response from ${unreachable.join(', ')}: every node must be running for an upgrade; start it`,
     );
   }
   const leading = nodes.find((node) => node.id === leader);

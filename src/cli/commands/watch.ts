@@ -14,8 +14,8 @@ import {
   type ClientFlags,
 } from '../terminal/options.js';
 import { exitCodeOfSignal } from '../terminal/interruption.js';
-import { say, writeJson, writeLine } from '../terminal/output.js';
-import { addRangeFlags, keyWords, rangeOf, type RangeFlags } from './keys.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from './keys.js';
 import { runFor } from './watch-exec.js';
 import { lineOf, noticesOf, noticeToJson, type Notice } from './watch-notices.js';
 
@@ -29,7 +29,7 @@ interface WatchFlags extends ClientFlags, RangeFlags {
 export function addWatchCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('watch')))
     .description('print changes until Ctrl-C: revision, key and value, separated by tabs')
-    .argument('[key]', keyWords, parseKey)
+    .argument('[key]', keyHelp, parseKey)
     .option('--from <revision>', 'start with the changes of this revision', integerParser(1))
     .option('--current', 'start with the current keys and values')
     .option('--previous', 'also print the previous value after each new value')
@@ -68,7 +68,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
       process.on(signal, () => supervisor.forward(signal));
   }
   // With --json, stderr carries only JSON.
-  const stalls = flags.json ? undefined : setInterval(tellerOfStalls(watch), lookMs);
+  const stalls = flags.json ? undefined : setInterval(stallReporter(watch), pollMs);
   /**
    * The first revision that has not been fully delivered, or `undefined` until there is a position to resume
    * from.
@@ -78,7 +78,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     watch.started.then(
       (revision) => {
         next ??= revision + 1;
-        if (!flags.json) say(`watching from revision ${next} on`);
+        if (!flags.json) printMessage(`watching from revision ${next} on`);
       },
       () => undefined,
     );
@@ -88,7 +88,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
       if (batch.kind === 'changes') next = batch.revision;
       for (const notice of noticesOf(batch)) {
         if (endedBy !== undefined) return;
-        await tell(notice, flags, supervisor);
+        await deliver(notice, flags, supervisor);
       }
       if (!batch.more) next = batch.revision + 1;
     }
@@ -98,12 +98,12 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     if (endedBy === undefined) throw error;
   } finally {
     clearInterval(stalls);
-    if (next !== undefined) say(flags.json ? jsonOf({ from: next }) : `resume with --from ${next}`);
+    if (next !== undefined) printMessage(flags.json ? jsonOf({ from: next }) : `resume with --from ${next}`);
     if (endedBy !== undefined) process.exitCode = exitCodeOfSignal(endedBy);
   }
 }
 
-async function tell(notice: Notice, flags: WatchFlags, supervisor: Supervisor | undefined): Promise<void> {
+async function deliver(notice: Notice, flags: WatchFlags, supervisor: Supervisor | undefined): Promise<void> {
   const { exec, json } = flags;
   if (exec !== undefined && supervisor !== undefined)
     await runFor(notice, exec, connectionVariables(flags), supervisor);
@@ -111,19 +111,19 @@ async function tell(notice: Notice, flags: WatchFlags, supervisor: Supervisor | 
   else await writeLine(lineOf(notice));
 }
 
-const lookMs = 1_000;
+const pollMs = 1_000;
 /** Consecutive polls before a stall is reported. A watch stalls briefly whenever it moves to another node. */
-const stalledLooks = 3;
+const stalledPolls = 3;
 
 /** Returns a function to call periodically, which reports when the watch stalls and when it resumes. */
-function tellerOfStalls(watch: Watch): () => void {
-  let looks = 0;
+function stallReporter(watch: Watch): () => void {
+  let polls = 0;
   return () => {
     if (watch.status.state === 'stalled') {
-      if (++looks === stalledLooks) say('the watch is stalled: waiting for an up-to-date node');
+      if (++polls === stalledPolls) printMessage('the watch is stalled: waiting for an up-to-date node');
       return;
     }
-    if (looks >= stalledLooks) say('the watch has resumed');
-    looks = 0;
+    if (polls >= stalledPolls) printMessage('the watch has resumed');
+    polls = 0;
   };
 }

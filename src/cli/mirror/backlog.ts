@@ -51,7 +51,7 @@ export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
 export class Backlog {
   private revisions: SourceRevision[] = [];
   /** The number of complete revisions. One more may have arrived in part. */
-  private whole = 0;
+  private completeCount = 0;
   private bytes = 0;
 
   get isEmpty(): boolean {
@@ -59,7 +59,7 @@ export class Backlog {
   }
 
   get isFull(): boolean {
-    return this.whole > 0 && this.bytes > waitingBytesMax;
+    return this.completeCount > 0 && this.bytes > waitingBytesMax;
   }
 
   /** When the oldest buffered change arrived. */
@@ -68,7 +68,7 @@ export class Backlog {
   }
 
   add({ revision, events, more }: Pick<WatchBatch, 'revision' | 'events' | 'more'>, nowMs: number): void {
-    let last = this.revisions[this.whole];
+    let last = this.revisions[this.completeCount];
     if (last === undefined) {
       last = { revision, arrivedMs: nowMs, writes: [], bytes: overheadBytes };
       this.bytes += overheadBytes;
@@ -84,7 +84,7 @@ export class Backlog {
       last.bytes += bytes;
       this.bytes += bytes;
     }
-    if (!more) this.whole++;
+    if (!more) this.completeCount++;
   }
 
   /**
@@ -93,20 +93,20 @@ export class Backlog {
    */
   take(): BacklogStep | undefined {
     const [first] = this.revisions;
-    if (this.whole === 0 || first === undefined) return undefined;
+    if (this.completeCount === 0 || first === undefined) return undefined;
     const writes = new Map<string, WriteStep>();
     let taken = 0;
     let bytes = 0;
-    for (const next of this.revisions.slice(0, this.whole)) {
-      const isMuch = writes.size + next.writes.length > writesMax || bytes + next.bytes > bytesMax;
-      if (taken > 0 && isMuch) break;
+    for (const next of this.revisions.slice(0, this.completeCount)) {
+      const exceedsLimit = writes.size + next.writes.length > writesMax || bytes + next.bytes > bytesMax;
+      if (taken > 0 && exceedsLimit) break;
       for (const { name, step } of next.writes) writes.set(name, step);
       bytes += next.bytes;
       taken++;
     }
     const revision = this.revisions[taken - 1]?.revision ?? first.revision;
     this.revisions = this.revisions.slice(taken);
-    this.whole -= taken;
+    this.completeCount -= taken;
     this.bytes -= bytes;
     return { revision, writes: [...writes.values()], arrivedMs: first.arrivedMs };
   }

@@ -18,7 +18,7 @@ export interface FollowOptions {
   readonly write: (step: BacklogStep) => Promise<void>;
 }
 
-const lookMs = 200;
+const pollMs = 200;
 /**
  * The record advances this often while idle, so that its revision stays within the source's history, which is
  * kept for at least a minute.
@@ -38,7 +38,7 @@ export class Follower {
   private wroteMs: number;
   private slowestMs = 0;
   /** The watch's position at the previous poll. */
-  private placeBefore = 0;
+  private previousPosition = 0;
 
   constructor(options: FollowOptions) {
     this.options = options;
@@ -63,7 +63,7 @@ export class Follower {
 
   async run(): Promise<void> {
     const { env } = this.options;
-    const stopLooking = env.every(lookMs, () => this.look());
+    const stopPolling = env.every(pollMs, () => this.poll());
     try {
       for await (const batch of this.watch) {
         this.backlog.add(batch, env.nowMs());
@@ -71,7 +71,7 @@ export class Follower {
         while (this.backlog.isFull && this.isWriting) await this.writing;
       }
     } finally {
-      stopLooking();
+      stopPolling();
       // Write the buffered changes, regardless of why the watch ended.
       while (this.isWriting) await this.writing;
     }
@@ -103,12 +103,12 @@ export class Follower {
   }
 
   /** Advances the record when no mirrored key changes. */
-  private look(): void {
+  private poll(): void {
     // Use the previous poll's position: the watch already counts a batch that is being delivered but is not
     // yet in the backlog.
-    const revision = this.placeBefore;
-    const { revision: place = 0, sub } = this.watch.position ?? {};
-    this.placeBefore = sub === undefined ? place : place - 1;
+    const revision = this.previousPosition;
+    const { revision: position = 0, sub } = this.watch.position ?? {};
+    this.previousPosition = sub === undefined ? position : position - 1;
     const { env, until } = this.options;
     const isIdle = !this.isWriting && this.backlog.isEmpty && this.failure === undefined;
     if (!isIdle || revision <= this.reached) return;

@@ -4,7 +4,7 @@
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../../client/index.js';
 import { takeoverRevision } from '../../server/backup/takeover.js';
-import { raiseOrWarn } from '../backups/raise.js';
+import { raiseOrWarn } from '../backups/raise-revision.js';
 import { escapeKey } from '../terminal/escapes.js';
 import { copySteps, isMirrored } from './copy.js';
 import { Follower } from './follow.js';
@@ -15,7 +15,7 @@ import {
   parseRecord,
   rangeText,
   recordKey,
-  refusalOf,
+  rejectionOf,
   releasedError,
   type MirrorRecord,
 } from './record.js';
@@ -77,9 +77,14 @@ export class Mirror {
     const { record, follower, written } = this;
     if (record === undefined) return undefined;
     const { phase, revision } = record;
-    const { state, revision: heard } = follower?.heard ?? { state: 'catchingUp', revision };
+    const { state, revision: newestKnown } = follower?.heard ?? { state: 'catchingUp', revision };
     return {
-      ...{ phase, revision, targetRevision: this.target.revision, sourceRevision: Math.max(heard, revision) },
+      ...{
+        phase,
+        revision,
+        targetRevision: this.target.revision,
+        sourceRevision: Math.max(newestKnown, revision),
+      },
       ...{ state, lagMs: Math.round(follower?.takeLagMs() ?? 0), written, trouble: this.outages.trouble },
     };
   }
@@ -101,9 +106,7 @@ export class Mirror {
   private async switchOver(): Promise<void> {
     const { target, signal } = this.options;
     const revision = takeoverRevision((this.record as MirrorRecord).revision);
-    this.warning = await this.outages.untilAnswered('target', () =>
-      raiseOrWarn(target, revision, { signal }),
-    );
+    this.warning = await this.outages.retry('target', () => raiseOrWarn(target, revision, { signal }));
     await this.target.release();
   }
 
@@ -114,8 +117,8 @@ export class Mirror {
     if (found?.phase === 'released') throw releasedError(found);
     const wanted = { source: await this.sourceId(), range: rangeText(range) };
     if (value !== undefined && !overwrite) {
-      const refusal = refusalOf(found, wanted);
-      if (refusal !== undefined || found === undefined) throw refusal;
+      const rejection = rejectionOf(found, wanted);
+      if (rejection !== undefined || found === undefined) throw rejection;
       await this.expectNoOtherWrites();
       this.record = { ...found, writer };
       return this.record;
@@ -123,14 +126,14 @@ export class Mirror {
     if (!overwrite) await this.expectEmpty();
     const revision = await this.newestRevision();
     const record: MirrorRecord = { ...wanted, phase: 'copying', revision, through: undefined, writer };
-    await this.keep([], record);
+    await this.commit([], record);
     return record;
   }
 
   /** The source's cluster ID. Throws `IDENTITY` if the mirror would follow itself, directly or in a cycle. */
   private async sourceId(): Promise<string> {
     const { source, target, signal } = this.options;
-    const entry = await this.outages.untilAnswered('source', () => source.get(recordKey, { signal }));
+    const entry = await this.outages.retry('source', () => source.get(recordKey, { signal }));
     const [{ clusterId: sourceId = '' }, { clusterId: targetId = '' }] = [
       await source.status({ signal }),
       await target.status({ signal }),
@@ -180,8 +183,9 @@ export class Mirror {
 
   private async newestRevision(): Promise<number> {
     const { source, signal } = this.options;
-    const ask = (): ReturnType<Kvorum['getWithRevision']> => source.getWithRevision(recordKey, { signal });
-    return (await this.outages.untilAnswered('source', ask)).revision;
+    const request = (): ReturnType<Kvorum['getWithRevision']> =>
+      source.getWithRevision(recordKey, { signal });
+    return (await this.outages.retry('source', request)).revision;
   }
 
   private async copy(begun: MirrorRecord): Promise<void> {
@@ -192,9 +196,9 @@ export class Mirror {
     const wanted = revision === 0 ? [] : entriesOf(this.outages, 'source', source, { ...rest, revision });
     const found = entriesOf(this.outages, 'target', target, rest);
     for await (const { writes, through } of copySteps(wanted, found)) {
-      await this.keep(writes, { ...begun, through });
+      await this.commit(writes, { ...begun, through });
     }
-    await this.keep([], { ...begun, phase: 'following', through: undefined });
+    await this.commit([], { ...begun, phase: 'following', through: undefined });
   }
 
   private async follow(until: number | undefined): Promise<void> {
@@ -215,19 +219,19 @@ export class Mirror {
     const isStillPartial = before.partial !== undefined && before.partial > revision;
     const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
     try {
-      await this.keep(writes, after);
+      await this.commit(writes, after);
     } catch (error) {
       if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
       const pieces = piecesOf(writes);
       for (const [at, piece] of pieces.entries()) {
         // Each piece has a record of its own, by which a retry recognises that it was written.
         const between = { ...before, partial: revision, writer: `${before.writer}/${at}` };
-        await this.keep(piece, at === pieces.length - 1 ? after : between);
+        await this.commit(piece, at === pieces.length - 1 ? after : between);
       }
     }
   }
 
-  private async keep(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
+  private async commit(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
     await this.target.write(writes, record);
     this.record = record;
     this.written += writes.length;
@@ -241,8 +245,8 @@ export class Mirror {
     const { record, options } = this;
     if (!KvorumError.is(error, 'COMPACTED') || record === undefined) return error;
     const { clusterId = record.source } = await options.source.status();
-    const refusal = refusalOf(record, { ...record, source: clusterId });
-    if (refusal !== undefined) return refusal;
+    const rejection = rejectionOf(record, { ...record, source: clusterId });
+    if (rejection !== undefined) return rejection;
     return new KvorumError(
       'COMPACTED',
       `the source has compacted the changes after revision ${record.revision} (a longer history.keepMs on the source allows longer interruptions); ${overwriteAdvice}`,

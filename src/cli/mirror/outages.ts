@@ -6,8 +6,8 @@ import { KvorumError, type Entry, type Kvorum, type RangeOptions } from '../../c
 export interface MirrorEnv {
   nowMs(): number;
   pause(delayMs: number): Promise<unknown>;
-  /** Calls `look` periodically until the returned function is called. */
-  every(intervalMs: number, look: () => void): () => void;
+  /** Calls `callback` periodically until the returned function is called. */
+  every(intervalMs: number, callback: () => void): () => void;
 }
 
 /** One of the two clusters. */
@@ -26,26 +26,26 @@ export class Outages {
   }
 
   /** Waits before a retry, or rethrows the error if it is permanent. */
-  async outlast(who: Side, error: unknown): Promise<void> {
-    const passes =
+  async waitOrThrow(side: Side, error: unknown): Promise<void> {
+    const isTransient =
       KvorumError.is(error) &&
       error.code !== 'ABORTED' &&
       error.code !== 'CLOSED' &&
       (error.retryable || error.outcome !== 'none');
-    if (!passes) throw error;
-    this.trouble = `the ${who} is not responding: ${error.message}`;
+    if (!isTransient) throw error;
+    this.trouble = `the ${side} is not responding: ${error.message}`;
     await this.env.pause(pauseMs);
   }
 
-  /** Retries `ask` until it succeeds or fails permanently. */
-  async untilAnswered<T>(who: Side, ask: () => Promise<T>): Promise<T> {
+  /** Retries `request` until it succeeds or fails permanently. */
+  async retry<T>(side: Side, request: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
-        const answer = await ask();
+        const response = await request();
         this.trouble = undefined;
-        return answer;
+        return response;
       } catch (error) {
-        await this.outlast(who, error);
+        await this.waitOrThrow(side, error);
       }
     }
   }
@@ -54,7 +54,7 @@ export class Outages {
 /** Iterates over a range, resuming after the last key on a transient failure. */
 export async function* entriesOf(
   outages: Outages,
-  who: Side,
+  side: Side,
   client: Kvorum,
   range: RangeOptions,
 ): AsyncGenerator<Entry, void> {
@@ -70,7 +70,7 @@ export async function* entriesOf(
     } catch (error) {
       // A read without a fixed revision can continue at the current one.
       const isLate = KvorumError.is(error, 'COMPACTED') && range.revision === undefined;
-      if (!isLate) await outages.outlast(who, error);
+      if (!isLate) await outages.waitOrThrow(side, error);
     }
   }
 }

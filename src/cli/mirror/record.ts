@@ -42,8 +42,8 @@ export function rangeText(range: RangeSelection = {}): RangeText {
 }
 
 export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {
-  const place = through === undefined ? {} : bytesToJson('through', through);
-  return Buffer.from(JSON.stringify({ ...facts, ...place }));
+  const position = through === undefined ? {} : bytesToJson('through', through);
+  return Buffer.from(JSON.stringify({ ...facts, ...position }));
 }
 
 /** Returns `undefined` if the value is not a mirror record. */
@@ -90,7 +90,7 @@ export function releasedError({ source, revision }: MirrorRecord): KvorumError {
 }
 
 /** The error that prevents resuming from the record, or `undefined` if there is none. */
-export function refusalOf(
+export function rejectionOf(
   record: MirrorRecord | undefined,
   wanted: Pick<MirrorRecord, 'source' | 'range'>,
 ): KvorumError | undefined {

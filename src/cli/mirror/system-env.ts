@@ -6,8 +6,8 @@ import type { MirrorEnv } from './outages.js';
 export const systemEnv: MirrorEnv = {
   nowMs: () => performance.now(),
   pause: (delayMs) => sleep(delayMs),
-  every: (intervalMs, look) => {
-    const timer = setInterval(look, intervalMs);
+  every: (intervalMs, callback) => {
+    const timer = setInterval(callback, intervalMs);
     return () => clearInterval(timer);
   },
 };

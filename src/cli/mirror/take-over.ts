@@ -3,7 +3,7 @@
 
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { takeoverRevision } from '../../server/backup/takeover.js';
-import { raiseOrWarn } from '../backups/raise.js';
+import { raiseOrWarn } from '../backups/raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
 export interface TakeOver {

@@ -24,7 +24,7 @@ export class MirrorTarget {
   /** Reads the record. Later writes fail if another client has changed it. */
   async read(): Promise<Uint8Array | undefined> {
     const { client, signal } = this;
-    const { entry, revision } = await this.outages.untilAnswered('target', () =>
+    const { entry, revision } = await this.outages.retry('target', () =>
       client.getWithRevision(recordKey, { signal }),
     );
     this.revision = entry?.modRevision ?? 0;
@@ -42,28 +42,28 @@ export class MirrorTarget {
     }
     // An earlier attempt of this step may have succeeded, with its response lost.
     const entry = await this.current();
-    if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw overtaken();
+    if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw recordChangedError();
     this.revision = entry.modRevision;
   }
 
   /** Deletes the record, which makes the target an independent cluster. */
   async release(): Promise<void> {
     const { succeeded } = await this.commit([{ delete: recordKey }]);
-    if (!succeeded && (await this.current()) !== undefined) throw overtaken();
+    if (!succeeded && (await this.current()) !== undefined) throw recordChangedError();
   }
 
   private commit(success: readonly WriteStep[]): Promise<TransactionResult> {
     const { revision: modRevision, signal } = this;
     const transaction = { compare: [{ key: recordKey, modRevision }], success };
-    return this.outages.untilAnswered('target', () => this.client.txn(transaction, { signal }));
+    return this.outages.retry('target', () => this.client.txn(transaction, { signal }));
   }
 
   private current(): ReturnType<Kvorum['get']> {
-    return this.outages.untilAnswered('target', () => this.client.get(recordKey, { signal: this.signal }));
+    return this.outages.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
   }
 }
 
-function overtaken(): KvorumError {
+function recordChangedError(): KvorumError {
   return new KvorumError(
     'CONFLICT',
     `another mirror or client has modified the target's mirror record (${recordKey}): this mirror has stopped, and has written nothing since`,

@@ -1,7 +1,7 @@
 // Formats the coverage table of `kvorum sim`. Each row has a coverage point's count, its share of seeds, the
 // required minimum and a description.
 
-import { groupCounts } from '../../sim/run/marks.js';
+import { groupCounts } from '../../sim/run/coverage.js';
 import { paint } from '../terminal/output.js';
 
 /** Totals over all seeds. */
@@ -12,7 +12,7 @@ export interface CoverageCount {
 }
 
 /** Minimum width of the description column, even if lines then exceed the terminal's width. */
-const wordsWidthMin = 30;
+const descriptionWidthMin = 30;
 
 /** `width` is the terminal's width. Without it, lines are not wrapped. */
 export function coverageLines(
@@ -23,23 +23,23 @@ export function coverageLines(
   const head = ['times', 'of seeds', 'at least'] as const;
   const groups = groupCounts(new Set(counts.keys()));
   const timesWidth = Math.max(head[0].length, ...[...counts.values()].map(({ sum }) => String(sum).length));
-  const figures = (times: string, share: string, floor: string): string =>
+  const numberCells = (times: string, share: string, floor: string): string =>
     `${times.padStart(timesWidth)}  ${share.padStart(head[1].length)}  ${floor.padStart(head[2].length)}  `;
-  const indent = figures('', '', '');
-  const wordsWidth = Math.max(wordsWidthMin, width - indent.length);
+  const indent = numberCells('', '', '');
+  const descriptionWidth = Math.max(descriptionWidthMin, width - indent.length);
   return [
-    `${figures(...head)}what happened`,
+    `${numberCells(...head)}what happened`,
     ...groups.flatMap(({ title, marks }) => [
       '',
       `${indent}${paint('bold', title)}`,
-      ...marks.flatMap(({ name, words, floor }) => {
+      ...marks.flatMap(({ name, words: message, floor }) => {
         const { sum, seeds: within } = counts.get(name) ?? { sum: 0, seeds: 0 };
-        const start = figures(
+        const start = numberCells(
           String(sum),
           percent(within / seeds),
           floor === undefined ? '' : percent(floor),
         );
-        return wrap(`${name}: ${words}`, wordsWidth).map(
+        return wrap(`${name}: ${message}`, descriptionWidth).map(
           (line, i) => `${i === 0 ? start : `${indent}  `}${line}`,
         );
       }),
@@ -57,8 +57,8 @@ function wrap(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {
-    const room = lines.length === 0 ? width : width - 2;
-    if (line !== '' && line.length + 1 + word.length > room) {
+    const available = lines.length === 0 ? width : width - 2;
+    if (line !== '' && line.length + 1 + word.length > available) {
       lines.push(line);
       line = word;
     } else {

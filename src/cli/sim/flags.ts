@@ -1,7 +1,7 @@
 // Validates combinations of `kvorum sim` options. An option that would have no effect is rejected rather than
 // ignored.
 
-import { manySeeds } from '../../sim/run/marks.js';
+import { manySeeds } from '../../sim/run/coverage.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 export interface SimFlags {
@@ -28,7 +28,7 @@ export const seedsDefault = 100;
  * Throws a `UsageError` that names both options. `isGiven` returns whether a flag was given explicitly.
  * `shrinkFlags` holds whichever of `shrink` and `no-shrink` were given.
  */
-export function refuseContradictions(
+export function checkFlagCombinations(
   flags: SimFlags,
   isGiven: (name: keyof SimFlags) => boolean,
   shrinkFlags: ReadonlySet<string>,

@@ -2,7 +2,7 @@
 
 import type { InvariantId } from '../../sim/checkers/violations.js';
 import type { Divergence } from '../../sim/run/determinism.js';
-import type { PlanOptions } from '../../sim/plan/draw.js';
+import type { PlanOptions } from '../../sim/plan/generate.js';
 import type { Plan } from '../../sim/plan/plan.js';
 import type { ShrinkProgress } from '../../sim/run/shrink.js';
 import type { SimulationResult } from '../../sim/run/simulator.js';
@@ -43,7 +43,7 @@ export interface ShrinkReport {
   readonly runs: number;
 }
 
-export type Answer =
+export type WorkerResponse =
   | { readonly kind: 'ran'; readonly report: RunReport }
   | { readonly kind: 'shrinking'; readonly progress: ShrinkProgress }
   | { readonly kind: 'shrunk'; readonly shrunk: ShrinkReport }

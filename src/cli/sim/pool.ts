@@ -2,7 +2,7 @@
 // fails its job and is replaced. `stop` terminates all workers immediately.
 
 import { Worker } from 'node:worker_threads';
-import type { Answer, Job } from './jobs.js';
+import type { WorkerResponse, Job } from './jobs.js';
 import type * as simWorker from './worker.js';
 
 /** The worker's module. `SimWorker` below records the dependency as a type import. */
@@ -10,12 +10,12 @@ const workerUrl = new URL('./worker.js', import.meta.url);
 export type SimWorker = typeof simWorker;
 
 /** A run normally takes seconds, so one that takes this long is treated as hung. */
-const jobPatienceMs = 300_000;
+const jobTimeoutMs = 300_000;
 /** Heap limit of one worker. */
 const heapMegabytesMax = 256;
 
 /** A job's result, or `undefined` if the pool was stopped first. */
-export type JobResult = Exclude<Answer, { kind: 'shrinking' }> | undefined;
+export type JobResult = Exclude<WorkerResponse, { kind: 'shrinking' }> | undefined;
 
 export class SimPool {
   private readonly idle: Worker[] = [];
@@ -28,12 +28,15 @@ export class SimPool {
   }
 
   /** Runs a job on an idle or new worker. Never rejects. */
-  run(job: Job, onProgress?: (answer: Extract<Answer, { kind: 'shrinking' }>) => void): Promise<JobResult> {
+  run(
+    job: Job,
+    onProgress?: (response: Extract<WorkerResponse, { kind: 'shrinking' }>) => void,
+  ): Promise<JobResult> {
     if (this.stopped) return Promise.resolve(undefined);
     const worker = this.idle.pop() ?? this.start();
     return new Promise((resolve) => {
       const finish = (result: JobResult, isUsable: boolean): void => {
-        clearTimeout(patience);
+        clearTimeout(timeout);
         this.onStop.delete(cancel);
         worker.off('message', onMessage).off('error', onError).off('exit', onExit);
         if (isUsable && !this.stopped) this.idle.push(worker);
@@ -42,13 +45,13 @@ export class SimPool {
       };
       const fail = (message: string): void => finish({ kind: 'error', message }, false);
       const cancel = (): void => finish(undefined, false);
-      const patience = setTimeout(() => {
-        fail(`the run did not finish within ${jobPatienceMs / 1000} s`);
-      }, jobPatienceMs);
-      const onMessage = (answer: Answer): void => {
-        patience.refresh();
-        if (answer.kind === 'shrinking') onProgress?.(answer);
-        else finish(answer, true);
+      const timeout = setTimeout(() => {
+        fail(`the run did not finish within ${jobTimeoutMs / 1000} s`);
+      }, jobTimeoutMs);
+      const onMessage = (response: WorkerResponse): void => {
+        timeout.refresh();
+        if (response.kind === 'shrinking') onProgress?.(response);
+        else finish(response, true);
       };
       const onError = (error: unknown): void => fail(error instanceof Error ? error.message : String(error));
       const onExit = (code: number): void => fail(`the worker exited unexpectedly with code ${code}`);

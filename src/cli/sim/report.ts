@@ -1,7 +1,7 @@
 // Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
 import { exitCodes } from '../terminal/exit-codes.js';
-import { manySeeds, missedMarks } from '../../sim/run/marks.js';
+import { manySeeds, missedCoverage } from '../../sim/run/coverage.js';
 import { paint } from '../terminal/output.js';
 import { coverageLines } from './coverage.js';
 import { failureKindOf, failureKinds, type FailureKind, type RunReport } from './jobs.js';
@@ -94,9 +94,9 @@ export class SimReport {
   }
 
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
-  private get missed(): ReturnType<typeof missedMarks> | undefined {
+  private get missed(): ReturnType<typeof missedCoverage> | undefined {
     if (!this.hasFloors || this.seeds < manySeeds) return undefined;
-    return missedMarks(this.seeds, (mark) => this.seedsWith(mark));
+    return missedCoverage(this.seeds, (mark) => this.seedsWith(mark));
   }
 
   private seedsWith(mark: string): number {

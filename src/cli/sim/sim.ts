@@ -7,20 +7,20 @@ import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { decodeFileText } from '../../base/text.js';
 import { membersMax } from '../../server/config/members.js';
-import { manySeeds } from '../../sim/run/marks.js';
-import { streamOf } from '../../sim/world/dice.js';
+import { manySeeds } from '../../sim/run/coverage.js';
+import { streamOf } from '../../sim/world/hash-rng.js';
 import { readPlan, writePlan } from '../../sim/plan/file.js';
 import { familyNames } from '../../sim/plan/families.js';
-import { planOf, type PlanOptions } from '../../sim/plan/draw.js';
+import { planOf, type PlanOptions } from '../../sim/plan/generate.js';
 import type { Plan } from '../../sim/plan/plan.js';
-import { shapeNames } from '../../sim/plan/shapes.js';
+import { scenarioNames } from '../../sim/plan/scenarios.js';
 import { sizeOf } from '../../sim/run/shrink.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { checkFile, checkFolder, makeFolder } from '../terminal/folders.js';
+import { checkFile, checkDirectory, makeDirectory } from '../terminal/directories.js';
 import { integerParser, wordListParser } from '../terminal/options.js';
-import { say, writeJson, writeLine } from '../terminal/output.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
-import { refuseContradictions, seedsDefault, type SimFlags } from './flags.js';
+import { checkFlagCombinations, seedsDefault, type SimFlags } from './flags.js';
 import type { RunReport } from './jobs.js';
 import { SimPool } from './pool.js';
 import { type Failure, SimReport } from './report.js';
@@ -31,7 +31,7 @@ const verifyEvery = 50;
 const shrinkSecondsMax = 60;
 
 /** The default of `--out`. */
-const defaultFolder = 'kvorum-sim';
+const defaultDirectory = 'kvorum-sim';
 
 export function addSimCommand(program: Command): void {
   const command = program.command('sim');
@@ -64,7 +64,7 @@ export function addSimCommand(program: Command): void {
         parseFaults,
       ),
     )
-    .addOption(new Option('--shape <name>', 'run only this scenario').choices(shapeNames))
+    .addOption(new Option('--shape <name>', 'run only this scenario').choices(scenarioNames))
     .option('--replay <plan>', 'run a plan file, or the plan of a seed (a number), and print its trace')
     .option('--messages', 'with --replay: also print every network message')
     .option('--trace-json <file>', 'write the trace of the replay, or of the first failure, as JSON lines')
@@ -77,7 +77,7 @@ export function addSimCommand(program: Command): void {
       '--min-coverage, --floors',
       `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
     )
-    .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultFolder}")`)
+    .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)
     .addOption(
       new Option('--workers <count>', 'number of worker threads')
         .argParser(integerParser(1, 256))
@@ -86,7 +86,7 @@ export function addSimCommand(program: Command): void {
     .option('--json', 'print one JSON document')
     .addHelpText('after', helpText)
     .action(async (flags: SimFlags) => {
-      refuseContradictions(flags, (name) => command.getOptionValueSource(name) === 'cli', shrinkFlags);
+      checkFlagCombinations(flags, (name) => command.getOptionValueSource(name) === 'cli', shrinkFlags);
       await runSim(flags);
     });
 }
@@ -104,7 +104,7 @@ async function runSim(flags: SimFlags): Promise<void> {
   const plan = flags.replay === undefined ? undefined : planToReplay(flags.replay, flags);
   // Passing seeds write nothing, so check the directory up front only if it was given explicitly.
   if (flags.out !== undefined && (plan === undefined || flags.shrink === true))
-    checkFolder('--out', flags.out);
+    checkDirectory('--out', flags.out);
   if (flags.traceJson !== undefined) checkFile('--trace-json', flags.traceJson);
   const pool = new SimPool();
   const onInterrupt = (): void => pool.stop();
@@ -157,7 +157,7 @@ async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPl
         const failure = report.add(result.report, verify || result.report.violations.length > 0);
         if (failure === undefined) continue;
         if (result.report.plan !== undefined) firstPlans.push(result.report.plan);
-        keep(flags.out ?? defaultFolder, failure, result.report, `seed-${seed}`);
+        saveFailure(flags.out ?? defaultDirectory, failure, result.report, `seed-${seed}`);
         progress.interrupt(`seed ${seed}: ${failure.kind}, ${failure.promise}`);
       } else if (result.kind === 'error') {
         const failure = report.addError(seed, result.message);
@@ -176,20 +176,25 @@ async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPl
 async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, plan: Plan): Promise<void> {
   // A nondeterministic failure cannot be reproduced reliably, so it cannot be shrunk.
   if (failure.kind === 'determinism' || pool.isStopped) return;
-  let words = '';
-  const progress = new Progress(`shrinking seed ${failure.seed}:`, () => words);
+  let message = '';
+  const progress = new Progress(`shrinking seed ${failure.seed}:`, () => message);
   const result = await pool.run(
     { kind: 'shrink', plan, secondsMax: shrinkSecondsMax },
     ({ progress: now }) => {
-      words = `${now.faults} faults and ${now.operations} operations after ${now.runs} runs (${now.phase})`;
+      message = `${now.faults} faults and ${now.operations} operations after ${now.runs} runs (${now.phase})`;
     },
   );
   progress.end();
-  if (result?.kind === 'error') say(`the plan could not be shrunk: ${result.message}`);
+  if (result?.kind === 'error') printMessage(`the plan could not be shrunk: ${result.message}`);
   if (result?.kind !== 'shrunk') return;
   const { plan: small, report } = result.shrunk;
   failure.events = sizeOf(small);
-  keep(flags.out ?? defaultFolder, failure, { ...report, plan: small }, `seed-${failure.seed}.small`);
+  saveFailure(
+    flags.out ?? defaultDirectory,
+    failure,
+    { ...report, plan: small },
+    `seed-${failure.seed}.small`,
+  );
 }
 
 async function replay(flags: SimFlags, plan: Plan, pool: SimPool): Promise<void> {
@@ -216,7 +221,9 @@ async function record(flags: SimFlags, pool: SimPool, report: SimReport, plan: P
   const result = await pool.run({ kind: 'record', plan, path });
   if (result?.kind === 'ran') return;
   report.isIncomplete = true;
-  say(`--trace-json ${path} is not complete: ${result?.kind === 'error' ? result.message : 'interrupted'}`);
+  printMessage(
+    `--trace-json ${path} is not complete: ${result?.kind === 'error' ? result.message : 'interrupted'}`,
+  );
 }
 
 async function conclude(flags: SimFlags, pool: SimPool, report: SimReport): Promise<void> {
@@ -229,16 +236,16 @@ async function conclude(flags: SimFlags, pool: SimPool, report: SimReport): Prom
 }
 
 /** Saves a failure's plan and trace. A write error must not hide the failure. */
-function keep(folder: string, failure: Failure, { plan, trace }: RunReport, name: string): void {
+function saveFailure(directory: string, failure: Failure, { plan, trace }: RunReport, name: string): void {
   if (plan === undefined) return;
   try {
-    makeFolder('--out', folder);
-    const planPath = join(folder, `${name}.json`);
+    makeDirectory('--out', directory);
+    const planPath = join(directory, `${name}.json`);
     writeFileSync(planPath, writePlan(plan));
-    writeFileSync(join(folder, `${name}.trace.txt`), `${(trace ?? []).join('\n')}\n`);
+    writeFileSync(join(directory, `${name}.trace.txt`), `${(trace ?? []).join('\n')}\n`);
     failure.files.push(`kvorum sim --replay ${planPath}`);
   } catch (error) {
-    say(`the plan of seed ${failure.seed} cannot be written to ${folder}: ${messageOf(error)}`);
+    printMessage(`the plan of seed ${failure.seed} cannot be written to ${directory}: ${messageOf(error)}`);
   }
 }
 
@@ -274,12 +281,12 @@ function planFromFile(path: string): Plan {
   try {
     return readPlan(text);
   } catch (error) {
-    throw new UsageError(chaosPlanWords(text, path) ?? `${path}: ${messageOf(error)}`);
+    throw new UsageError(chaosPlanMessage(text, path) ?? `${path}: ${messageOf(error)}`);
   }
 }
 
 /** The error message for a plan file of `kvorum chaos`, or `undefined` for any other file. */
-function chaosPlanWords(text: string, path: string): string | undefined {
+function chaosPlanMessage(text: string, path: string): string | undefined {
   try {
     const { seed, nodes, durationMs } = JSON.parse(text) as Record<string, unknown>;
     if (typeof seed !== 'number' || typeof nodes !== 'number' || typeof durationMs !== 'number')

@@ -5,12 +5,12 @@ import { closeSync, openSync, writeSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
 import { assertNever } from '../../base/assert.js';
 import { findDivergence } from '../../sim/run/determinism.js';
-import { planOf } from '../../sim/plan/draw.js';
+import { planOf } from '../../sim/plan/generate.js';
 import type { Plan } from '../../sim/plan/plan.js';
 import { TraceRecorder } from '../../sim/run/trace-recorder.js';
 import { shrinkPlan } from '../../sim/run/shrink.js';
 import { runSimulation, type SimulationResult } from '../../sim/run/simulator.js';
-import type { Answer, Job, RunReport } from './jobs.js';
+import type { WorkerResponse, Job, RunReport } from './jobs.js';
 
 /** The trace is written in chunks of about this size. */
 const pieceLength = 1_048_576;
@@ -22,17 +22,17 @@ port?.on('message', (job: Job) => {
   try {
     port.postMessage(run(job));
   } catch (error) {
-    port.postMessage({ kind: 'error', message: wordsOf(error) } satisfies Answer);
+    port.postMessage({ kind: 'error', message: describeError(error) } satisfies WorkerResponse);
   }
 });
 
 /** Includes the stack trace, except for system errors such as ENOSPC. */
-function wordsOf(error: unknown): string {
+function describeError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return 'syscall' in error ? error.message : (error.stack ?? error.message);
 }
 
-function run(job: Job): Answer {
+function run(job: Job): WorkerResponse {
   switch (job.kind) {
     case 'seed': {
       const plan = planOf(job.seed, job.options);
@@ -84,7 +84,7 @@ function record(plan: Plan, path: string): SimulationResult {
   }
 }
 
-function shrink(plan: Plan, secondsMax: number): Answer {
+function shrink(plan: Plan, secondsMax: number): WorkerResponse {
   const overAtMs = performance.now() + secondsMax * 1000;
   let reportedAtMs = 0;
   const { plan: small, runs } = shrinkPlan(plan, {
@@ -92,7 +92,7 @@ function shrink(plan: Plan, secondsMax: number): Answer {
     onProgress: (progress) => {
       if (performance.now() - reportedAtMs < progressMs) return;
       reportedAtMs = performance.now();
-      port?.postMessage({ kind: 'shrinking', progress } satisfies Answer);
+      port?.postMessage({ kind: 'shrinking', progress } satisfies WorkerResponse);
     },
   });
   const result = runSimulation(small, { trace: 'full' });

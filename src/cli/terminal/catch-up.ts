@@ -5,29 +5,29 @@
 import type { ClusterMember } from '../../client/index.js';
 import { formatBytes } from './output.js';
 
-const lookMs = 500;
+const pollMs = 500;
 /** A line every five seconds. */
-const looksPerLine = 10;
+const pollsPerLine = 10;
 
 /** One sample of the node's progress, from the leader and from the node itself. */
-export interface CatchUpLook extends Pick<ClusterMember, 'entriesBehind' | 'trouble'> {
+export interface CatchUpSample extends Pick<ClusterMember, 'entriesBehind' | 'trouble'> {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly snapshotBytes: number;
 }
 
-export interface CatchUpSurroundings {
+export interface CatchUpEnv {
   /** Returns `undefined` if the node is no longer a member. */
-  look(): Promise<CatchUpLook | undefined>;
+  look(): Promise<CatchUpSample | undefined>;
   wait(ms: number): Promise<void>;
   say(line: string): void;
 }
 
 /** Resolves when the node has caught up or was removed. Rejects if `look` or `wait` rejects. */
-export async function showCatchUp({ look, wait, say }: CatchUpSurroundings): Promise<void> {
+export async function showCatchUp({ look, wait, say }: CatchUpEnv): Promise<void> {
   // Under write load the node always lags slightly, so the goal is the leader's index at the previous poll.
   let goal = Infinity;
-  for (let looks = 0; ; looks++) {
+  for (let polls = 0; ; polls++) {
     const now = await look();
     if (now === undefined) return;
     if (now.appliedIndex >= goal) {
@@ -35,12 +35,12 @@ export async function showCatchUp({ look, wait, say }: CatchUpSurroundings): Pro
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    if (looks % looksPerLine === 1) say(lineOf(now, goal));
-    await wait(lookMs);
+    if (polls % pollsPerLine === 1) say(lineOf(now, goal));
+    await wait(pollMs);
   }
 }
 
-function lineOf({ appliedIndex, snapshotBytes, trouble }: CatchUpLook, goal: number): string {
+function lineOf({ appliedIndex, snapshotBytes, trouble }: CatchUpSample, goal: number): string {
   const snapshot = snapshotBytes === 0 ? '' : `, ${formatBytes(snapshotBytes)} of a snapshot received`;
   const seen = trouble === '' ? '' : ` (the leader reports: ${trouble})`;
   return `catching up: entry ${appliedIndex} of ${goal}${snapshot}${seen}`;

@@ -24,8 +24,8 @@ export interface NamedCluster {
   readonly user: string | undefined;
 }
 
-/** Throws an error that has the file and field, followed by `words`. */
-type Refuse = (field: keyof NamedCluster | '', words: string) => never;
+/** Throws an error that has the file and field, followed by `message`. */
+type Reject = (field: keyof NamedCluster | '', message: string) => never;
 
 const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user'] as const;
 const options = ['endpoints', 'ca', 'cert', 'key'] as const;
@@ -37,7 +37,7 @@ const example =
  * environment ranks below the other variables. A name given as a flag overrides them, because they may
  * describe another cluster. Throws `UsageError`.
  */
-export function takeNamedCluster(command: Command): void {
+export function applyNamedCluster(command: Command): void {
   const name = command.getOptionValue('clusterName') as string | undefined;
   if (name === undefined) return;
   const stronger = command.getOptionValueSource('clusterName') === 'cli' ? ['cli'] : ['cli', 'env'];
@@ -51,25 +51,25 @@ export function takeNamedCluster(command: Command): void {
  */
 export function clusterNamed(name: string, usesCert: boolean): NamedCluster {
   const path = clustersPath();
-  const refuse: Refuse = (field, words) => {
-    throw new UsageError(`${path}: ${field === '' ? name : `${name}.${field}`} ${words}`);
+  const reject: Reject = (field, message) => {
+    throw new UsageError(`${path}: ${field === '' ? name : `${name}.${field}`} ${message}`);
   };
-  const cluster = clusterOf(fieldsOf(path, name), dirname(path), refuse);
-  if (usesCert) checkUser(cluster, refuse);
+  const cluster = clusterOf(fieldsOf(path, name), dirname(path), reject);
+  if (usesCert) checkUser(cluster, reject);
   return cluster;
 }
 
 function clustersPath(): string {
-  const { XDG_CONFIG_HOME: folder = '' } = process.env;
+  const { XDG_CONFIG_HOME: directory = '' } = process.env;
   // The XDG specification says to ignore a relative path.
-  return join(isAbsolute(folder) ? folder : join(homedir(), '.config'), 'kvorum', 'clusters.json');
+  return join(isAbsolute(directory) ? directory : join(homedir(), '.config'), 'kvorum', 'clusters.json');
 }
 
 /** The file's entry for this name, not yet validated. */
 function fieldsOf(path: string, name: string): unknown {
   let clusters: unknown;
   try {
-    clusters = parseJsonStrictly(decodeFileText(readOwn(path)));
+    clusters = parseJsonStrictly(decodeFileText(readProtectedFile(path)));
   } catch (error) {
     if (error instanceof UsageError) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
@@ -88,7 +88,7 @@ function fieldsOf(path: string, name: string): unknown {
 }
 
 /** Reads a file, after checking that other users cannot write to it. */
-function readOwn(path: string): Uint8Array {
+function readProtectedFile(path: string): Uint8Array {
   const descriptor = openSync(path, 'r');
   try {
     const { mode, uid } = fstatSync(descriptor);
@@ -112,22 +112,23 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function clusterOf(fields: unknown, folder: string, refuse: Refuse): NamedCluster {
-  if (!isObject(fields)) return refuse('', `must be an object; its fields are ${fieldNames.join(', ')}`);
-  const stranger = Object.keys(fields).find((name) => !fieldNames.some((known) => known === name));
-  if (stranger !== undefined) refuse('', `has no field ${stranger}; the fields are ${fieldNames.join(', ')}`);
+function clusterOf(fields: unknown, directory: string, reject: Reject): NamedCluster {
+  if (!isObject(fields)) return reject('', `must be an object; its fields are ${fieldNames.join(', ')}`);
+  const unknownField = Object.keys(fields).find((name) => !fieldNames.some((known) => known === name));
+  if (unknownField !== undefined)
+    reject('', `has no field ${unknownField}; the fields are ${fieldNames.join(', ')}`);
   const textOf = (name: keyof NamedCluster): string | undefined => {
     const value = fields[name];
     if (value === undefined || (typeof value === 'string' && value !== '')) return value;
-    return refuse(name, 'must be a non-empty string');
+    return reject(name, 'must be a non-empty string');
   };
   const fileOf = (name: keyof NamedCluster): string | undefined => {
     const file = textOf(name);
-    if (file?.includes('-----BEGIN')) refuse(name, 'must be the path of a file, not its contents');
-    return file === undefined ? undefined : resolve(folder, file);
+    if (file?.includes('-----BEGIN')) reject(name, 'must be the path of a file, not its contents');
+    return file === undefined ? undefined : resolve(directory, file);
   };
   return {
-    endpoints: endpointsOf(fields['endpoints'], refuse),
+    endpoints: endpointsOf(fields['endpoints'], reject),
     ca: fileOf('ca'),
     cert: fileOf('cert'),
     key: fileOf('key'),
@@ -135,21 +136,21 @@ function clusterOf(fields: unknown, folder: string, refuse: Refuse): NamedCluste
   };
 }
 
-function endpointsOf(value: unknown, refuse: Refuse): string[] {
+function endpointsOf(value: unknown, reject: Reject): string[] {
   if (!Array.isArray(value) || !value.every((each) => typeof each === 'string')) {
-    return refuse('endpoints', 'must be an array of host:port');
+    return reject('endpoints', 'must be an array of host:port');
   }
   try {
     return parseEndpoints(value.join(','));
   } catch (error) {
-    return refuse('endpoints', `is invalid: ${(error as Error).message}`);
+    return reject('endpoints', `is invalid: ${(error as Error).message}`);
   }
 }
 
 /** Checks that the certificate identifies the expected user, to catch mixed-up files. */
-function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
+function checkUser({ user, cert }: NamedCluster, reject: Reject): void {
   if (user === undefined) return;
-  if (cert === undefined) return refuse('user', 'requires the field cert');
+  if (cert === undefined) return reject('user', 'requires the field cert');
   let found: string[];
   try {
     const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(
@@ -158,8 +159,8 @@ function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
     const uris = own === undefined ? [] : subjectNamesOf(own).uris;
     found = uris.flatMap((uri) => identityOfUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
   } catch (error) {
-    return refuse('cert', `cannot be read: ${(error as Error).message}`);
+    return reject('cert', `cannot be read: ${(error as Error).message}`);
   }
   if (found.includes(`user ${user}`)) return;
-  refuse('user', `is ${user}, but ${cert} identifies ${found.length === 0 ? 'no user' : found.join(', ')}`);
+  reject('user', `is ${user}, but ${cert} identifies ${found.length === 0 ? 'no user' : found.join(', ')}`);
 }

@@ -5,22 +5,22 @@ import { CommanderError, InvalidArgumentError } from 'commander';
 import { ConflictError, KvorumError } from '../../client/index.js';
 import { escapeBytes, jsonOf, visible, visibleLines } from './escapes.js';
 import {
-  CommandEnd,
+  ChildExitError,
   exitCodeOf,
   exitCodes,
-  exitCodeWords,
+  exitCodeDescriptions,
   Finding,
   UsageError,
   type ExitKind,
 } from './exit-codes.js';
-import { entryToJson, paint, say, sayAtOnce } from './output.js';
+import { entryToJson, paint, printMessage, printMessageSync } from './output.js';
 
 /** How many characters of the current value a conflict shows. */
 const shownCharactersMax = 200;
 
 export class ErrorReporter {
   private readonly json: boolean;
-  private isSaid = false;
+  private isReported = false;
 
   /** `json` is whether the command has `--json`. */
   constructor(json: boolean) {
@@ -34,14 +34,14 @@ export class ErrorReporter {
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.ok;
     const code = error instanceof CommanderError ? exitCodes.usage : exitCodeOf(error);
     if (this.json) {
-      this.isSaid = true;
-      say(jsonOf({ error: { ...errorToJson(error), exitCode: code } }));
+      this.isReported = true;
+      printMessage(jsonOf({ error: { ...errorToJson(error), exitCode: code } }));
     } else if (error instanceof InvalidArgumentError) {
       // A value parser that was called outside of commander, which therefore printed nothing.
-      say(`${paint('red', 'error')}: ${visible(error.message)}`);
+      printMessage(`${paint('red', 'error')}: ${visible(error.message)}`);
     } else if (!(error instanceof CommanderError)) {
       // Commander has already printed its own errors.
-      for (const line of errorLines(error)) say(line);
+      for (const line of errorLines(error)) printMessage(line);
     }
     return code;
   }
@@ -49,18 +49,18 @@ export class ErrorReporter {
   /** Reports a bug in kvorum and exits. */
   endWithBug(error: unknown): never {
     const exitCode = exitCodes.failure;
-    this.isSaid = true;
-    if (this.json) sayAtOnce(jsonOf({ error: { ...errorToJson(error), exitCode } }));
-    else sayAtOnce(`kvorum: unexpected error: ${stackOf(error)}`);
+    this.isReported = true;
+    if (this.json) printMessageSync(jsonOf({ error: { ...errorToJson(error), exitCode } }));
+    else printMessageSync(`kvorum: unexpected error: ${stackOf(error)}`);
     process.exit(exitCode);
   }
 
   /** Emits the JSON error for commands that only set an exit code after printing their result. */
   private onExit(exitCode: number): void {
-    if (!this.json || this.isSaid || exitCode === exitCodes.ok) return;
+    if (!this.json || this.isReported || exitCode === exitCodes.ok) return;
     const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
-    const message = kind === undefined ? `ended with ${exitCode}` : exitCodeWords[kind];
-    sayAtOnce(jsonOf({ error: { code: codeOf(kind ?? 'failure'), message, exitCode } }));
+    const message = kind === undefined ? `ended with ${exitCode}` : exitCodeDescriptions[kind];
+    printMessageSync(jsonOf({ error: { code: codeOf(kind ?? 'failure'), message, exitCode } }));
   }
 }
 
@@ -84,7 +84,7 @@ function errorToJson(error: unknown): Record<string, unknown> {
   const message = error instanceof Error ? error.message : String(error);
   if (error instanceof UsageError) return { code: 'USAGE', message };
   if (error instanceof Finding) return { code: codeOf(error.kind), message };
-  if (error instanceof CommandEnd) return { code: 'COMMAND', message };
+  if (error instanceof ChildExitError) return { code: 'COMMAND', message };
   return { code: 'INTERNAL', message };
 }
 
@@ -101,7 +101,7 @@ function errorLines(error: unknown): string[] {
     }
     return lines;
   }
-  if (error instanceof CommandEnd) return [];
+  if (error instanceof ChildExitError) return [];
   if (error instanceof Finding) return [paint('red', visible(error.message))];
   // A system error such as EACCES needs no stack trace.
   if (error instanceof UsageError || (error instanceof Error && 'syscall' in error))

@@ -90,7 +90,7 @@ export function visibleLines(text: string): string {
 const lineParts = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
-export function harmless(lines: string): string {
+export function sanitize(lines: string): string {
   return lines.replace(lineParts, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexOf(part)));
 }
 

@@ -36,7 +36,7 @@ export const exitCodes = {
 export type ExitKind = keyof typeof exitCodes;
 
 /** The description of each code, for docs/command-line.md and for errors without a message. */
-export const exitCodeWords: Readonly<Record<ExitKind, string>> = {
+export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   ok: 'success',
   failure: 'failure; see the error message',
   usage:
@@ -76,8 +76,8 @@ export class Finding extends Error {
 }
 
 /** The user's child command failed. Its exit code is passed on, and no message is printed. */
-export class CommandEnd extends Error {
-  override readonly name = 'CommandEnd';
+export class ChildExitError extends Error {
+  override readonly name = 'ChildExitError';
   readonly exitCode: number;
 
   constructor(exitCode: number) {
@@ -124,7 +124,7 @@ const exitCodeByError = {
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UsageError) return exitCodes.usage;
   if (error instanceof Finding) return exitCodes[error.kind];
-  if (error instanceof CommandEnd) return error.exitCode;
+  if (error instanceof ChildExitError) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
   // A newer server may send a code that is not in the table.
   return Object.hasOwn(exitCodeByError, error.code) ? exitCodeByError[error.code] : exitCodes.failure;

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { paint, say } from './output.js';
+import { paint, printMessage } from './output.js';
 
 /**
  * Call before writing to `directory`. An empty directory is ignored as a whole. In any other, which may be
@@ -32,5 +32,5 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
 }
 
 function warn(message: string): void {
-  say(`${paint('yellow', 'warning')}: ${message}`);
+  printMessage(`${paint('yellow', 'warning')}: ${message}`);
 }

@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { constants } from 'node:os';
 
-const heard = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+const handledSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
 /** The exit code that shells report for a process killed by this signal. */
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
@@ -15,10 +15,10 @@ export class Interruption {
   readonly #controller = new AbortController();
   #receiver: ((signal: NodeJS.Signals) => void) | undefined;
   #exitCode = 0;
-  #hasPassedTermination = false;
-  readonly #hear = (signal: NodeJS.Signals): void => {
+  #hasForwardedTermination = false;
+  readonly #onSignal = (signal: NodeJS.Signals): void => {
     if (this.#receiver !== undefined) {
-      this.#hasPassedTermination ||= signal === 'SIGTERM';
+      this.#hasForwardedTermination ||= signal === 'SIGTERM';
       this.#receiver(signal);
       return;
     }
@@ -28,7 +28,7 @@ export class Interruption {
   };
 
   constructor() {
-    for (const signal of heard) process.on(signal, this.#hear);
+    for (const signal of handledSignals) process.on(signal, this.#onSignal);
   }
 
   /** Aborts on the first signal that is not forwarded. */
@@ -42,7 +42,7 @@ export class Interruption {
   }
 
   /** Forwards later signals to `receiver`. `undefined` stops forwarding. */
-  passTo(receiver: ((signal: NodeJS.Signals) => void) | undefined): void {
+  forwardTo(receiver: ((signal: NodeJS.Signals) => void) | undefined): void {
     this.#receiver = receiver;
   }
 
@@ -50,13 +50,13 @@ export class Interruption {
    * Applies a forwarded SIGTERM to this process too, because its sender does not want another command to
    * start.
    */
-  heedPassedTermination(): void {
-    if (this.#hasPassedTermination) this.#hear('SIGTERM');
+  applyForwardedTermination(): void {
+    if (this.#hasForwardedTermination) this.#onSignal('SIGTERM');
   }
 
   /** Restores the default signal handling. */
   close(): void {
-    for (const signal of heard) process.off(signal, this.#hear);
+    for (const signal of handledSignals) process.off(signal, this.#onSignal);
   }
 }
 
@@ -74,6 +74,6 @@ export async function interruptible(action: (interruption: Interruption) => Prom
 }
 
 /** Resolves when the signal has aborted. */
-export async function endOf(signal: AbortSignal): Promise<void> {
+export async function untilAborted(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await once(signal, 'abort');
 }

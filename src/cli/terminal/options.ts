@@ -5,7 +5,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
 import { storeLimits } from '../../client/engine/limits.js';
 import { connect, type ConsistencyLevel, type KvorumClient } from '../../client/index.js';
-import { takeNamedCluster } from './clusters.js';
+import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 
@@ -50,22 +50,22 @@ export function addClientFlags(command: Command): Command {
           'read the endpoints and TLS files of this cluster from ~/.config/kvorum/clusters.json',
         )
           .env('KVORUM_CLUSTER_NAME')
-          .argParser(parseFilled),
+          .argParser(parseNonEmpty),
       )
       .addOption(timeoutOption('give up after this long', defaultTimeoutMs))
       .option('--json', 'print JSON: one document, or one line per record')
-      .hook('preAction', (_command, called) => takeNamedCluster(called))
+      .hook('preAction', (_command, called) => applyNamedCluster(called))
   );
 }
 
 /** An option for a PEM file. `variable` is its environment variable. */
-export function fileOption(flags: string, words: string, variable?: string): Option {
-  const option = new Option(flags, `${words} (PEM)`).argParser(parseFilled);
+export function fileOption(flags: string, description: string, variable?: string): Option {
+  const option = new Option(flags, `${description} (PEM)`).argParser(parseNonEmpty);
   return variable === undefined ? option : option.env(variable);
 }
 
 /** Rejects an empty value. Treating it as absent would silently change how the command connects. */
-export function parseFilled(text: string): string {
+export function parseNonEmpty(text: string): string {
   if (text === '') throw new InvalidArgumentError('It must not be empty.');
   return text;
 }
@@ -74,31 +74,31 @@ export function parseFilled(text: string): string {
  * Environment variables with which kvorum in a child command connects to the same cluster in the same way.
  */
 export function connectionVariables({ endpoints, ca, cert, key }: ClientFlags): NodeJS.ProcessEnv {
-  const fromRoot = (file: string | undefined): string | undefined =>
+  const absolute = (file: string | undefined): string | undefined =>
     file === undefined || file.includes('-----BEGIN') ? file : resolve(file);
   return {
     KVORUM_ENDPOINTS: endpoints.join(','),
-    KVORUM_CA: fromRoot(ca),
-    KVORUM_CERT: fromRoot(cert),
-    KVORUM_CERT_KEY: fromRoot(key),
+    KVORUM_CA: absolute(ca),
+    KVORUM_CERT: absolute(cert),
+    KVORUM_CERT_KEY: absolute(key),
     // The name has already been resolved into the variables above.
     KVORUM_CLUSTER_NAME: undefined,
   };
 }
 
-/** The `--timeout` option, with `words` as its help text. */
-export function timeoutOption(words: string, defaultMs: number): Option {
-  return timeOption('--timeout <time>', words)
+/** The `--timeout` option, with `description` as its help text. */
+export function timeoutOption(description: string, defaultMs: number): Option {
+  return timeOption('--timeout <time>', description)
     .env('KVORUM_TIMEOUT')
     .argParser(parseDurationOrMilliseconds)
     .default(defaultMs, formatSeconds(defaultMs));
 }
 
 /** An option that takes a duration. Its help text includes the units. */
-export function timeOption(flags: string, words: string): Option {
+export function timeOption(flags: string, description: string): Option {
   return new Option(
     flags,
-    `${words}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`,
+    `${description}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`,
   ).argParser(parseDuration);
 }
 
@@ -193,17 +193,14 @@ export function parseSize(text: string): number {
   throw new InvalidArgumentError('It must be a number with its unit (MiB, GiB, MB or GB), such as 512MiB.');
 }
 
-/** A parser for whole numbers from `least` to `most`. */
-export function integerParser(
-  least: number,
-  most: number = Number.MAX_SAFE_INTEGER,
-): (text: string) => number {
-  const top = most === Number.MAX_SAFE_INTEGER ? '' : ` to ${most}`;
+/** A parser for whole numbers from `min` to `max`. */
+export function integerParser(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
+  const top = max === Number.MAX_SAFE_INTEGER ? '' : ` to ${max}`;
   return (text) => {
     const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
-    if (!Number.isSafeInteger(value) || value < least || value > most) {
+    if (!Number.isSafeInteger(value) || value < min || value > max) {
       throw new InvalidArgumentError(
-        `It must be a whole number ${top === '' ? 'of at least ' : 'from '}${least}${top}.`,
+        `It must be a whole number ${top === '' ? 'of at least ' : 'from '}${min}${top}.`,
       );
     }
     return value;
@@ -211,8 +208,8 @@ export function integerParser(
 }
 
 /** A parser for lists of whole numbers separated by commas. */
-export function integerListParser(least: number, most: number): (text: string) => number[] {
-  const parse = integerParser(least, most);
+export function integerListParser(min: number, max: number): (text: string) => number[] {
+  const parse = integerParser(min, max);
   return (text) => text.split(',').map((part) => parse(part.trim()));
 }
 

@@ -1,11 +1,11 @@
-// The CLI's output: data goes to stdout and messages to stderr. Every line passes through `harmless`, so
+// The CLI's output: data goes to stdout and messages to stderr. Every line passes through `sanitize`, so
 // untrusted text cannot send control sequences to a terminal; raw bytes go only to pipes and files. A closed
 // pipe (`kvorum range | head`) ends a command quietly, except for backups and exports.
 
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
 import { KvorumError } from '../../client/index.js';
-import { decodeText, harmless, jsonOf, visible } from './escapes.js';
+import { decodeText, sanitize, jsonOf, visible } from './escapes.js';
 
 /** One stored key as commands print it. */
 export interface PrintableEntry {
@@ -42,19 +42,19 @@ export function bytesToJson(name: string, bytes: Uint8Array): Record<string, str
   return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
 }
 
-let isWholeOutputNeeded = false;
+let isCompleteOutputRequired = false;
 
 /**
  * For backups and exports, where truncated output must not look like success. After this call, a failed write
  * to stdout rejects with `DISK`, so that the command cleans up and fails, and a closed stderr is ignored.
  */
-export function needWholeOutput(): void {
-  isWholeOutputNeeded = true;
+export function requireCompleteOutput(): void {
+  isCompleteOutputRequired = true;
 }
 
 /** Resolves when stdout can accept more data, so that a long stream does not accumulate in memory. */
 export async function writeData(data: string | Uint8Array): Promise<void> {
-  if (isWholeOutputNeeded) {
+  if (isCompleteOutputRequired) {
     const error = await new Promise<Error | null | undefined>((done) => process.stdout.write(data, done));
     if (error) throw stdoutError(error);
     return;
@@ -77,7 +77,7 @@ function stdoutError(cause: NodeJS.ErrnoException): KvorumError {
 }
 
 export async function writeLine(line: string): Promise<void> {
-  await writeData(`${harmless(line)}\n`);
+  await writeData(`${sanitize(line)}\n`);
 }
 
 export async function writeJson(value: unknown): Promise<void> {
@@ -86,28 +86,29 @@ export async function writeJson(value: unknown): Promise<void> {
 
 /** Limit on buffered stderr output. Further messages are dropped. */
 const waitingBytesMax = 1_048_576;
-let unsaid = 0;
+let droppedLines = 0;
 
 /** Prints a message on stderr. Never blocks, and uses bounded memory. */
-export function say(text: string): void {
+export function printMessage(text: string): void {
   const { stderr } = process;
   if (stderr.writableLength > waitingBytesMax) {
-    unsaid += 1;
+    droppedLines += 1;
     return;
   }
-  if (unsaid > 0) stderr.write(`(${unsaid} lines were dropped because stderr was not being read)\n`);
-  unsaid = 0;
-  stderr.write(`${harmless(text)}\n`);
+  if (droppedLines > 0)
+    stderr.write(`(${droppedLines} lines were dropped because stderr was not being read)\n`);
+  droppedLines = 0;
+  stderr.write(`${sanitize(text)}\n`);
 }
 
 /** How long an exiting process waits for its output to be read. */
-const lastWordsMs = 1_000;
+const flushTimeoutMs = 1_000;
 
-/** Like `say`, but synchronous, for a process that is about to exit. Blocks for at most `lastWordsMs`. */
-export function sayAtOnce(text: string): void {
-  const endMs = performance.now() + lastWordsMs;
+/** Like `printMessage`, but synchronous, for a process that is about to exit. Blocks for at most `flushTimeoutMs`. */
+export function printMessageSync(text: string): void {
+  const endMs = performance.now() + flushTimeoutMs;
   const pause = new Int32Array(new SharedArrayBuffer(4));
-  for (let rest = Buffer.from(`${harmless(text)}\n`); rest.length > 0 && performance.now() < endMs;) {
+  for (let rest = Buffer.from(`${sanitize(text)}\n`); rest.length > 0 && performance.now() < endMs;) {
     try {
       rest = rest.subarray(writeSync(2, rest));
     } catch (error) {
@@ -117,22 +118,22 @@ export function sayAtOnce(text: string): void {
   }
 }
 
-/** Exits once stdout and stderr are flushed, or after `lastWordsMs`. */
+/** Exits once stdout and stderr are flushed, or after `flushTimeoutMs`. */
 export async function endProcess(code: number): Promise<never> {
-  const said = (stream: NodeJS.WriteStream): Promise<void> =>
+  const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
     stream.writableLength === 0 ? Promise.resolve() : new Promise((done) => stream.write('', () => done()));
-  const enough = new Promise((done) => setTimeout(done, lastWordsMs));
-  await Promise.race([Promise.all([said(process.stdout), said(process.stderr)]), enough]);
+  const enough = new Promise((done) => setTimeout(done, flushTimeoutMs));
+  await Promise.race([Promise.all([flushed(process.stdout), flushed(process.stderr)]), enough]);
   process.exit(code);
 }
 
-/** Ends the process quietly when the reader of stdout or stderr is gone, but see `needWholeOutput`. */
+/** Ends the process quietly when the reader of stdout or stderr is gone, but see `requireCompleteOutput`. */
 export function endOnBrokenPipe(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (isWholeOutputNeeded) return;
+      if (isCompleteOutputRequired) return;
       if (error.code === 'EPIPE') process.exit(0);
-      if (stream === process.stdout) sayAtOnce(`kvorum: ${stdoutError(error).message}`);
+      if (stream === process.stdout) printMessageSync(`kvorum: ${stdoutError(error).message}`);
       process.exit(1);
     });
   }
@@ -142,8 +143,8 @@ export function endOnBrokenPipe(): void {
 function useColor(): boolean {
   const force = process.env['FORCE_COLOR'];
   if (force !== undefined && !['', '0', 'false'].includes(force)) return true;
-  const refuse = process.env['NO_COLOR'];
-  return (refuse === undefined || refuse === '') && process.stderr.isTTY && process.env['TERM'] !== 'dumb';
+  const noColor = process.env['NO_COLOR'];
+  return (noColor === undefined || noColor === '') && process.stderr.isTTY && process.env['TERM'] !== 'dumb';
 }
 
 export type Color = 'red' | 'green' | 'yellow' | 'dim' | 'bold';
@@ -206,10 +207,12 @@ export function fitColumns(
   }
   return tables.flatMap((columns, index) => {
     const part = cells.map((row) => columns.map((column) => row[column] ?? ''));
-    const figures = columns.flatMap((column, place) => (rightAligned.includes(column) ? [place] : []));
-    if (index === 0) return alignColumns(part, figures);
+    const numericColumns = columns.flatMap((column, position) =>
+      rightAligned.includes(column) ? [position] : [],
+    );
+    if (index === 0) return alignColumns(part, numericColumns);
     const rest = part.filter((row) => row.slice(1).some((cell) => cell !== ''));
-    return rest.length > 1 ? ['', ...alignColumns(rest, figures)] : [];
+    return rest.length > 1 ? ['', ...alignColumns(rest, numericColumns)] : [];
   });
 }
 

@@ -2,7 +2,7 @@
 // minute, to keep long logs readable.
 
 import { visible } from './escapes.js';
-import { say } from './output.js';
+import { printMessage } from './output.js';
 
 const redrawMs = 100;
 const plainMs = 60_000;
@@ -18,7 +18,7 @@ export class Progress {
   constructor(name: string, detail: () => string) {
     this.name = name;
     this.detail = detail;
-    if (!this.terminal) say(name);
+    if (!this.terminal) printMessage(name);
     this.timer = setInterval(() => this.draw(), this.terminal ? redrawMs : plainMs);
     this.timer.unref();
   }
@@ -26,7 +26,7 @@ export class Progress {
   /** Prints a line above the progress indicator. */
   interrupt(line: string): void {
     this.clear();
-    say(line);
+    printMessage(line);
   }
 
   end(): void {
@@ -37,7 +37,7 @@ export class Progress {
   private draw(): void {
     const line = `${this.name} ${this.detail()}`;
     if (!this.terminal) {
-      say(line);
+      printMessage(line);
       return;
     }
     const text = visible(line).slice(0, Math.max(20, (process.stderr.columns || 80) - 1));

@@ -6,7 +6,7 @@ import { decodeFileText } from '../../base/text.js';
 import { KvorumError, type Transaction } from '../../client/index.js';
 import { transactionOf } from '../../client/transactions/operations.js';
 import { UsageError } from './exit-codes.js';
-import { checkSyntax, keepTextAsWritten, quotingAdvice, type Refuse } from './transaction-yaml.js';
+import { checkSyntax, keepTextAsWritten, quotingAdvice, type Reject } from './transaction-yaml.js';
 
 type Path = readonly (string | number)[];
 
@@ -26,7 +26,7 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   const lines = new LineCounter();
   const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false };
   const document = parseDocument(textOf(bytes, name), options);
-  const refuse: Refuse = (offset, message) => {
+  const reject: Reject = (offset, message) => {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
   };
@@ -38,21 +38,21 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
       problem.code === 'MULTIPLE_DOCS'
         ? 'the file must hold one YAML document, not several'
         : problem.message;
-    return refuse(problem.pos[0], `${message}${advice}`);
+    return reject(problem.pos[0], `${message}${advice}`);
   }
-  checkSyntax(document, refuse);
-  keepTextAsWritten(document, refuse);
+  checkSyntax(document, reject);
+  keepTextAsWritten(document, reject);
   let given: Transaction;
   try {
     given = document.toJS() as Transaction;
   } catch (error) {
     // Aliases that expand beyond the parser's limit.
-    return refuse(0, (error as Error).message);
+    return reject(0, (error as Error).message);
   }
   const error = errorOf(given);
   if (error === undefined) return given;
-  const path = placeOf(given, []);
-  return refuse(offsetOf(document, path), error.message);
+  const path = invalidPathOf(given, []);
+  return reject(offsetOf(document, path), error.message);
 }
 
 function textOf(bytes: Uint8Array, name: string): string {
@@ -75,10 +75,10 @@ function errorOf(given: unknown): KvorumError | undefined {
 }
 
 /** The path of the smallest part of a transaction that is invalid on its own. */
-function placeOf(given: unknown, path: Path): Path {
+function invalidPathOf(given: unknown, path: Path): Path {
   if (typeof given !== 'object' || given === null) return path;
-  const stranger = Object.keys(given).find((name) => !branches.includes(name));
-  if (stranger !== undefined) return [...path, stranger];
+  const unknownField = Object.keys(given).find((name) => !branches.includes(name));
+  if (unknownField !== undefined) return [...path, unknownField];
   for (const branch of branches) {
     const steps = (given as Record<string, unknown>)[branch];
     if (!Array.isArray(steps)) continue;
@@ -86,7 +86,7 @@ function placeOf(given: unknown, path: Path): Path {
       if (errorOf({ [branch]: [step] }) === undefined) continue;
       const inner = (step as { readonly transaction?: unknown } | null)?.transaction;
       const here = [...path, branch, at];
-      return inner === undefined ? here : placeOf(inner, [...here, 'transaction']);
+      return inner === undefined ? here : invalidPathOf(inner, [...here, 'transaction']);
     }
   }
   return path;

@@ -15,7 +15,7 @@ import {
 } from 'yaml';
 
 /** Throws an error for the given offset in the file. */
-export type Refuse = (offset: number, message: string) => never;
+export type Reject = (offset: number, message: string) => never;
 
 /** Fields that hold a key or a part of one. */
 const keyFields = new Set([
@@ -40,7 +40,7 @@ const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3
 export const quotingAdvice = 'if this is text, put it in quotes';
 
 /** Refuses tags, anchors and aliases that are more likely the first word of a text, such as `!urgent`. */
-export function checkSyntax(document: Document, refuse: Refuse): void {
+export function checkSyntax(document: Document, reject: Reject): void {
   const unusedAnchors = new Set<Node>();
   visit(document, {
     Node(_key, node, ancestors) {
@@ -48,26 +48,26 @@ export function checkSyntax(document: Document, refuse: Refuse): void {
       if (isAlias(node)) {
         const target = node.resolve(document);
         if (target === undefined)
-          refuse(offset, `*${node.source} is a YAML alias without an anchor; ${quotingAdvice}`);
+          reject(offset, `*${node.source} is a YAML alias without an anchor; ${quotingAdvice}`);
         if (ancestors.includes(target))
-          refuse(offset, `the YAML alias *${node.source} is inside its own anchor`);
+          reject(offset, `the YAML alias *${node.source} is inside its own anchor`);
         unusedAnchors.delete(target);
       } else if (isScalar(node)) {
         if (node.anchor !== undefined) unusedAnchors.add(node);
-        if (node.tag === '!') refuse(offset, `! is a YAML tag; ${quotingAdvice}`);
+        if (node.tag === '!') reject(offset, `! is a YAML tag; ${quotingAdvice}`);
         const isBinary = node.value instanceof Uint8Array;
         if (isBinary && !base64.test(node.source?.replace(/\s/g, '') ?? ''))
-          refuse(offset, '!!binary must be followed by base64');
+          reject(offset, '!!binary must be followed by base64');
       }
     },
   });
   for (const { anchor, range } of unusedAnchors) {
-    refuse(range?.[0] ?? 0, `&${anchor} is a YAML anchor that no alias uses; ${quotingAdvice}`);
+    reject(range?.[0] ?? 0, `&${anchor} is a YAML anchor that no alias uses; ${quotingAdvice}`);
   }
 }
 
 /** Keeps `007`, `1.10` and `true` as text where text is expected, and integers above 2^53 exact. */
-export function keepTextAsWritten(document: Document, refuse: Refuse): void {
+export function keepTextAsWritten(document: Document, reject: Reject): void {
   visit(document, {
     Pair(_key, pair, ancestors) {
       const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value;
@@ -78,16 +78,16 @@ export function keepTextAsWritten(document: Document, refuse: Refuse): void {
       }
       const offset = (isNode(pair.key) ? pair.key.range?.[0] : undefined) ?? 0;
       if (isScalar(node) && node.type === 'PLAIN' && textAfterHash.test(node.comment ?? '')) {
-        refuse(
+        reject(
           offset,
           `${name} would end before #${node.comment?.split(/\s/)[0]}, which YAML reads as a comment; ${quotingAdvice}`,
         );
       } else if (isScalar(node) && (typeof node.value === 'number' || typeof node.value === 'boolean')) {
         node.value = node.source;
       } else if (node === null || (isScalar(node) && node.value === null)) {
-        refuse(offset, `${name} is empty, null or only a # comment; ${quotingAdvice}`);
+        reject(offset, `${name} is empty, null or only a # comment; ${quotingAdvice}`);
       } else if (isCollection(node) && !mayBeCollection(name, ancestors)) {
-        refuse(offset, `${name} must be text, not ${isMap(node) ? 'a mapping' : 'a list'}; ${quotingAdvice}`);
+        reject(offset, `${name} must be text, not ${isMap(node) ? 'a mapping' : 'a list'}; ${quotingAdvice}`);
       }
     },
   });

@@ -11,9 +11,9 @@ import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.j
 import { flagOf, signalOf, timeoutOf } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
-import { judge } from '../engine/verdict.js';
+import { retryActionFor } from '../engine/retry-policy.js';
 import type { BackupOptions } from '../options.js';
-import { over, Takers } from '../watch/takers.js';
+import { doneResult, PendingReads } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
 import { showFields } from '../printable.js';
 
@@ -27,13 +27,13 @@ export function openBackup(
   { currentOnly, from, timeoutMs, signal }: BackupOptions,
   defaultTimeoutMs: number,
 ): Promise<Backup> {
-  const wanted: Wanted = {
+  const request: BackupRequest = {
     argument: encodeBackupRequest({ currentOnly: flagOf(currentOnly, 'currentOnly') }),
     from: nodeOf(from),
-    patienceMs: timeoutOf(timeoutMs, defaultTimeoutMs),
+    idleTimeoutMs: timeoutOf(timeoutMs, defaultTimeoutMs),
     signal: signalOf(signal),
   };
-  return new Promise((resolve, reject) => new OpenBackup(engine, wanted, { resolve, reject }).begin());
+  return new Promise((resolve, reject) => new OpenBackup(engine, request, { resolve, reject }).begin());
 }
 
 function nodeOf(value: unknown): string | undefined {
@@ -41,10 +41,10 @@ function nodeOf(value: unknown): string | undefined {
   throw new KvorumError('INVALID_ARGUMENT', `from must be the id of a node: ${nodeIdRule}`);
 }
 
-interface Wanted {
+interface BackupRequest {
   readonly argument: Uint8Array;
   readonly from: string | undefined;
-  readonly patienceMs: number;
+  readonly idleTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -55,11 +55,11 @@ interface Opening {
 
 class OpenBackup implements Backup {
   readonly #engine: ClientEngine;
-  readonly #wanted: Wanted;
-  readonly #takers: Takers<Uint8Array>;
+  readonly #request: BackupRequest;
+  readonly #pendingReads: PendingReads<Uint8Array>;
   readonly #abort = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
   /** Fires when no data has arrived within the timeout. */
-  readonly #silence: ReturnType<ClientEngine['alarm']>;
+  readonly #idleTimeout: ReturnType<ClientEngine['alarm']>;
   /** Set until the first bytes arrive. */
   #opening: Opening | undefined;
   #header: BackupHeader | undefined;
@@ -68,18 +68,18 @@ class OpenBackup implements Backup {
   /** Received but not yet read. */
   #payloads: Uint8Array[] = [];
   /** The error from the last node that was tried. */
-  #refusal: KvorumError | undefined;
+  #lastRejection: KvorumError | undefined;
   readonly #avoid = new Set<string>();
   /** Nodes whose version does not support backups. */
-  readonly #strangers = new Set<string>();
-  #isOver = false;
+  readonly #unsupportedNodes = new Set<string>();
+  #isEnded = false;
 
-  constructor(engine: ClientEngine, wanted: Wanted, opening: Opening) {
+  constructor(engine: ClientEngine, request: BackupRequest, opening: Opening) {
     this.#engine = engine;
-    this.#wanted = wanted;
-    this.#takers = new Takers(engine);
+    this.#request = request;
+    this.#pendingReads = new PendingReads(engine);
     this.#opening = opening;
-    this.#silence = engine.alarm(() => this.#end(this.#lateError()));
+    this.#idleTimeout = engine.alarm(() => this.#end(this.#timeoutError()));
   }
 
   get header(): BackupHeader {
@@ -87,10 +87,10 @@ class OpenBackup implements Backup {
   }
 
   begin(): void {
-    const { signal } = this.#wanted;
+    const { signal } = this.#request;
     if (signal !== undefined) listenTo(signal, this.#abort);
     this.#engine.beginWait();
-    this.#expect();
+    this.#resetIdleTimeout();
     if (isAborted(signal)) this.#end(abortedError(reasonOf(signal)));
     else this.#open();
   }
@@ -101,13 +101,13 @@ class OpenBackup implements Backup {
       this.#stream?.consumed(payload.length);
       return Promise.resolve({ done: false, value: payload });
     }
-    if (!this.#isOver) this.#expect();
-    return this.#takers.wait();
+    if (!this.#isEnded) this.#resetIdleTimeout();
+    return this.#pendingReads.wait();
   }
 
   return(): Promise<IteratorResult<Uint8Array, undefined>> {
     this.close();
-    return Promise.resolve(over);
+    return Promise.resolve(doneResult);
   }
 
   close(): void {
@@ -126,8 +126,8 @@ class OpenBackup implements Backup {
   // ---- before the first bytes
 
   #open(): void {
-    if (this.#isOver) return;
-    const { argument, from } = this.#wanted;
+    if (this.#isEnded) return;
+    const { argument, from } = this.#request;
     const others = this.#engine.nodes().flatMap(({ nodeId }) => nodeId ?? []);
     const avoid = from === undefined ? this.#avoid : new Set(others.filter((nodeId) => nodeId !== from));
     const stream = this.#engine.openStream(
@@ -137,7 +137,7 @@ class OpenBackup implements Backup {
           if (this.#stream === stream) this.#receive(payload, stream);
         },
         end: (error) => {
-          if (this.#stream === stream) this.#ended(error);
+          if (this.#stream === stream) this.#onEnd(error);
         },
       },
     );
@@ -145,16 +145,16 @@ class OpenBackup implements Backup {
     if (from === undefined || stream.nodeId === undefined || stream.nodeId === from) return;
     stream.close();
     const known = others.length === 0 ? 'no nodes are known yet' : `the known nodes are ${others.join(', ')}`;
-    this.#tryAgain(new KvorumError('UNAVAILABLE', `node ${from} is not connected; ${known}`));
+    this.#retry(new KvorumError('UNAVAILABLE', `node ${from} is not connected; ${known}`));
   }
 
   /** Handles a stream that ended without data: fails the backup, or tries another node. */
-  #refused(error: KvorumError): void {
+  #onRejected(error: KvorumError): void {
     const nodeId = this.#stream?.nodeId;
-    if (error.code === 'UNSUPPORTED' && nodeId !== undefined) this.#strangers.add(nodeId);
-    const isKnown = this.#engine.nodes().some((node) => !this.#strangers.has(node.nodeId ?? ''));
-    const mayAsk = error.code === 'UNSUPPORTED' && isKnown && this.#wanted.from === undefined;
-    if (judge(error.code, false, false) === 'fail' && !mayAsk) {
+    if (error.code === 'UNSUPPORTED' && nodeId !== undefined) this.#unsupportedNodes.add(nodeId);
+    const isKnown = this.#engine.nodes().some((node) => !this.#unsupportedNodes.has(node.nodeId ?? ''));
+    const mayRetry = error.code === 'UNSUPPORTED' && isKnown && this.#request.from === undefined;
+    if (retryActionFor(error.code, false, false) === 'fail' && !mayRetry) {
       this.#end(error);
       return;
     }
@@ -163,11 +163,11 @@ class OpenBackup implements Backup {
     if (nodeId !== undefined) this.#avoid.add(nodeId);
     // If no node was reachable, the connection states at the time of the timeout explain more than this
     // error.
-    this.#tryAgain(nodeId === undefined ? undefined : error);
+    this.#retry(nodeId === undefined ? undefined : error);
   }
 
-  #tryAgain(refusal: KvorumError | undefined): void {
-    this.#refusal = refusal;
+  #retry(lastRejection: KvorumError | undefined): void {
+    this.#lastRejection = lastRejection;
     this.#stream = undefined;
     this.#engine.pause(0, retryMsMax, () => this.#open());
   }
@@ -178,22 +178,22 @@ class OpenBackup implements Backup {
     try {
       let first: Frame | undefined;
       for (const frame of this.#frames.push(payload)) first ??= frame;
-      if (this.#header === undefined) this.#begun(first);
+      if (this.#header === undefined) this.#onFirstFrame(first);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       this.#end(error);
       return;
     }
-    if (this.#takers.isWaiting) {
-      this.#silence.clear();
+    if (this.#pendingReads.isWaiting) {
+      this.#idleTimeout.clear();
       stream.consumed(payload.length);
-      this.#takers.give(payload);
+      this.#pendingReads.give(payload);
     } else {
       this.#payloads.push(payload);
     }
   }
 
-  #begun(first: Frame | undefined): void {
+  #onFirstFrame(first: Frame | undefined): void {
     const header = first === undefined ? 'its header is incomplete' : decodeHeader(first.body);
     if (typeof header === 'string')
       throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
@@ -201,23 +201,23 @@ class OpenBackup implements Backup {
     this.#engine.endWait();
     this.#opening?.resolve(this);
     this.#opening = undefined;
-    this.#silence.clear();
+    this.#idleTimeout.clear();
   }
 
-  #ended(error: KvorumError | undefined): void {
+  #onEnd(error: KvorumError | undefined): void {
     if (this.#header === undefined) {
-      this.#refused(
+      this.#onRejected(
         error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'),
       );
       return;
     }
-    const why = error ?? this.#missing();
+    const why = error ?? this.#truncationError();
     const lost = `the backup was interrupted: ${why?.message}; discard the partial data and start a new backup`;
     this.#end(why === undefined ? undefined : new KvorumError(why.code, lost, { cause: why }));
   }
 
   /** Returns an error if the stream has ended before the end of the file. */
-  #missing(): KvorumError | undefined {
+  #truncationError(): KvorumError | undefined {
     try {
       this.#frames.end();
       return undefined;
@@ -228,21 +228,21 @@ class OpenBackup implements Backup {
   }
 
   /** Restarts the inactivity timeout. */
-  #expect(): void {
-    this.#silence.set(this.#engine.nowMs() + this.#wanted.patienceMs);
+  #resetIdleTimeout(): void {
+    this.#idleTimeout.set(this.#engine.nowMs() + this.#request.idleTimeoutMs);
   }
 
-  #lateError(): KvorumError {
-    const { patienceMs } = this.#wanted;
-    const reason = this.#refusal?.message ?? this.#engine.describe();
-    return new KvorumError('TIMEOUT', `no backup data arrived within ${patienceMs} ms: ${reason}`);
+  #timeoutError(): KvorumError {
+    const { idleTimeoutMs } = this.#request;
+    const reason = this.#lastRejection?.message ?? this.#engine.describe();
+    return new KvorumError('TIMEOUT', `no backup data arrived within ${idleTimeoutMs} ms: ${reason}`);
   }
 
   #end(error: KvorumError | undefined): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    const { signal } = this.#wanted;
-    this.#silence.clear();
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    const { signal } = this.#request;
+    this.#idleTimeout.clear();
     this.#stream?.close();
     if (signal !== undefined) stopListening(signal, this.#abort);
     if (this.#opening !== undefined) {
@@ -251,7 +251,7 @@ class OpenBackup implements Backup {
       this.#opening = undefined;
       return;
     }
-    this.#takers.end(error);
+    this.#pendingReads.end(error);
   }
 
   static {

@@ -3,39 +3,41 @@
 import * as check from '../arguments.js';
 import type { CollectionOptions } from '../options.js';
 import { codecs, type Codec } from './codecs.js';
-import { Form, versionMax } from './form.js';
+import { ValueFormat, versionMax } from './value-format.js';
 import type { StandardSchema } from './schema.js';
 
-export function formOf<Value, Input>(
+export function valueFormatOf<Value, Input>(
   schema: StandardSchema<Input, Value>,
   options: CollectionOptions<Value, Input>,
-): Form<Value, Input> {
+): ValueFormat<Value, Input> {
   const { codec, version = 1, upgrade } = options;
   // An invalid schema may be any value, including `undefined`.
-  const standard = check.look('schema', () => (schema as typeof schema | undefined)?.['~standard']);
+  const standard = check.readSafely('schema', () => (schema as typeof schema | undefined)?.['~standard']);
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
     throw check.invalid(
       'schema must implement Standard Schema version 1, as recent versions of zod, valibot and arktype do',
     );
   }
   if (!Number.isInteger(version) || version < 1 || version > versionMax) {
-    throw check.invalid(`version must be an integer 1 .. ${versionMax}, not ${check.shown(version)}`);
+    throw check.invalid(
+      `version must be an integer 1 .. ${versionMax}, not ${check.describeArgument(version)}`,
+    );
   }
   if (typeof upgrade !== (version === 1 ? 'undefined' : 'function')) {
     throw check.invalid(
       'upgrade must be a function if version is 2 or more, and must be absent for version 1',
     );
   }
-  return new Form(schema, codecOf(codec), version, upgrade);
+  return new ValueFormat(schema, codecOf(codec), version, upgrade);
 }
 
 function codecOf<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
   if (given === undefined) return codecs.json;
   const codec = typeof given === 'string' && Object.hasOwn(codecs, given) ? codecs[given] : given;
-  if (typeof codec === 'object' && check.look('codec', () => isCodec(codec))) return codec;
+  if (typeof codec === 'object' && check.readSafely('codec', () => isCodec(codec))) return codec;
   const names = Object.keys(codecs).join(', ');
   throw check.invalid(
-    `codec must be ${names}, or an object with encode and decode, not ${check.shown(given)}`,
+    `codec must be ${names}, or an object with encode and decode, not ${check.describeArgument(given)}`,
   );
 }
 

@@ -7,7 +7,7 @@ import * as check from '../arguments.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
-import type { Kvorum } from '../kvorum.js';
+import type { Kvorum } from '../api.js';
 import type {
   CountOptions,
   DeleteOptions,
@@ -26,7 +26,7 @@ import type { RangeStep, TransactionScope } from '../transactions/types.js';
 import { rangesOf } from '../watch/arguments.js';
 import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
-import type { Form } from './form.js';
+import type { ValueFormat } from './value-format.js';
 import {
   deleteWithoutLocks,
   isLockKey,
@@ -48,18 +48,18 @@ import type {
 export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   readonly prefix: string;
   readonly #client: Kvorum;
-  readonly #form: Form<Value, Input>;
+  readonly #format: ValueFormat<Value, Input>;
   readonly #prefixBytes: ByteString;
-  readonly #decode = (stored: Entry): Value => this.#form.decode(stored);
+  readonly #decode = (stored: Entry): Value => this.#format.decode(stored);
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE for an invalid prefix. */
-  constructor(client: Kvorum, prefix: string, form: Form<Value, Input>) {
+  constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>) {
     this.#client = client;
-    this.#form = form;
+    this.#format = format;
     this.#prefixBytes = check.keyOf(prefix, 'prefix');
     if (typeof prefix !== 'string' || endsInWord.test(prefix)) {
       throw check.invalid(
-        `prefix must be text that ends in a separator, such as 'users/', not ${check.shown(prefix)}; otherwise it would also match unrelated keys`,
+        `prefix must be text that ends in a separator, such as 'users/', not ${check.describeArgument(prefix)}; otherwise it would also match unrelated keys`,
       );
     }
     this.prefix = prefix;
@@ -70,7 +70,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     try {
       const key = this.#keyOf(id);
       refuseLockKey(key, options?.lease);
-      const done = this.#client.put(key, this.#form.encode('put', key, value), options);
+      const done = this.#client.put(key, this.#format.encode('put', key, value), options);
       if (options === undefined) return done as Promise<WithPrevious<PutResult, Value>>;
       return done.then((result) => this.#withPrevious(result));
     } catch (error) {
@@ -95,7 +95,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
         const value = fn(before === undefined ? undefined : this.entryOf(before));
         // Pass these through: the client handles `undefined` and rejects a promise.
         if (value === undefined || value instanceof Promise) return value as undefined;
-        return this.#form.encode('update', key, value);
+        return this.#format.encode('update', key, value);
       },
       options,
     );
@@ -166,7 +166,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       put: (id, value, options) => {
         const key = this.#keyOf(id);
         refuseLockKey(key, options?.lease);
-        scope.put(key, this.#form.encode('put', key, value), options);
+        scope.put(key, this.#format.encode('put', key, value), options);
       },
       delete: (id) => scope.delete(this.#keyOf(id)),
     };
@@ -184,7 +184,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       if (keyText.startsWith(prefix))
         return new CollectionEntry(keyText.slice(prefix.length), stored, decode);
       throw check.invalid(
-        `the key of the entry must begin with ${prefix}, but it is ${check.shown(keyText)}`,
+        `the key of the entry must begin with ${prefix}, but it is ${check.describeArgument(keyText)}`,
       );
     };
   }
@@ -208,7 +208,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   #keyOf(id: unknown, name = 'id'): string {
     if (typeof id === 'string' && id !== '') return this.prefix + id;
     const bytesMax = storeLimits.keyBytesMax - this.#prefixBytes.length;
-    throw check.invalid(`${name} must be text of 1 .. ${bytesMax} bytes, not ${check.shown(id)}`);
+    throw check.invalid(`${name} must be text of 1 .. ${bytesMax} bytes, not ${check.describeArgument(id)}`);
   }
 
   /** Converts a range of ids to a range of keys. */
@@ -237,7 +237,7 @@ const endsInWord = /[\p{L}\p{N}]$/u;
 function refuseLockKey(key: string, lease: PutOptions['lease']): void {
   if (!isLockKey({ keyText: key, leaseId: check.leaseIdOf(lease) ?? 0 })) return;
   throw check.invalid(
-    `key ${check.shown(key)} ends in the hexadecimal id of its own lease, which marks a lock key that collections ignore; choose another id`,
+    `key ${check.describeArgument(key)} ends in the hexadecimal id of its own lease, which marks a lock key that collections ignore; choose another id`,
   );
 }
 

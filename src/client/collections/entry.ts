@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 
-type Found<Value> = { readonly value: Value } | { readonly error: KvorumError };
+type Decoded<Value> = { readonly value: Value } | { readonly error: KvorumError };
 
 /** An entry of a collection: an id and a decoded, validated value. */
 export class CollectionEntry<Value> {
@@ -16,7 +16,7 @@ export class CollectionEntry<Value> {
   /** The underlying entry, with the full key, the raw bytes and the metadata. */
   readonly stored: Entry;
   readonly #decode: (stored: Entry) => Value;
-  #found: Found<Value> | undefined;
+  #decoded: Decoded<Value> | undefined;
 
   /** @internal */
   constructor(id: string, stored: Entry, decode: (stored: Entry) => Value) {
@@ -34,32 +34,32 @@ export class CollectionEntry<Value> {
    * INVALID_ARGUMENT if the entry was read with `keysOnly`. Check `error` to avoid the exception.
    */
   get value(): Value {
-    const found = this.#look();
-    if ('error' in found) throw found.error;
-    return found.value;
+    const decoded = this.#decodeOnce();
+    if ('error' in decoded) throw decoded.error;
+    return decoded.value;
   }
 
   /** The error that `value` would throw, or `undefined` if the value is valid. */
   get error(): KvorumError | undefined {
-    const found = this.#look();
-    return 'error' in found ? found.error : undefined;
+    const decoded = this.#decodeOnce();
+    return 'error' in decoded ? decoded.error : undefined;
   }
 
-  #look(): Found<Value> {
-    if (this.#found !== undefined) return this.#found;
+  #decodeOnce(): Decoded<Value> {
+    if (this.#decoded !== undefined) return this.#decoded;
     try {
-      this.#found = { value: this.#decode(this.stored) };
+      this.#decoded = { value: this.#decode(this.stored) };
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      this.#found = { error };
+      this.#decoded = { error };
     }
-    return this.#found;
+    return this.#decoded;
   }
 
   /** For `JSON.stringify`. An unreadable value is replaced by `error`. */
   toJSON(): Record<string, unknown> {
     const { id, modRevision } = this;
-    return { id, ...this.#look(), modRevision };
+    return { id, ...this.#decodeOnce(), modRevision };
   }
 
   /** Formats the entry for `console.log`. */

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
-import type { EntryRange, Kvorum } from '../kvorum.js';
+import type { EntryRange, Kvorum } from '../api.js';
 import type { DeleteResult, RangeOptions, RangeSelection, WriteOptions } from '../options.js';
 
 type Client = Pick<Kvorum, 'range' | 'txn' | 'delete'>;

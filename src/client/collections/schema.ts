@@ -34,7 +34,7 @@ export type SchemaValue<Schema extends StandardSchema> = TypesOf<Schema>['output
 export type ValuePath = readonly string[];
 
 /** A schema rejected a value. The message names the first few invalid fields and their issues. */
-export class Misfit extends Error {
+export class ValidationError extends Error {
   readonly issues: readonly { readonly path: string; readonly message: string }[];
   readonly paths: readonly ValuePath[];
 
@@ -57,7 +57,7 @@ function nameOf(segment: PropertyKey | { readonly key: PropertyKey }): string {
 }
 
 /** A check or transform of a schema threw instead of reporting an issue. `cause` is what it threw. */
-export class SchemaThrew extends Error {
+export class SchemaException extends Error {
   constructor(cause: unknown) {
     super(`a check in the schema threw: ${cause instanceof Error ? cause.message : String(cause)}`, {
       cause,
@@ -65,13 +65,13 @@ export class SchemaThrew extends Error {
   }
 }
 
-/** The schema's output for a value. Throws a Misfit or a SchemaThrew. */
+/** The schema's output for a value. Throws a Misfit or a SchemaException. */
 export function validated<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
   let result: SchemaResult<Value> | Promise<SchemaResult<Value>>;
   try {
     result = schema['~standard'].validate(value);
   } catch (error) {
-    throw new SchemaThrew(error);
+    throw new SchemaException(error);
   }
   if ('then' in result) {
     // Prevents an unhandled rejection.
@@ -79,9 +79,9 @@ export function validated<Value>(schema: StandardSchema<unknown, Value>, value: 
     throwIfZodCheckThrows(schema, value);
     const message =
       'the schema checks this value asynchronously, but a collection needs a synchronous schema; run slow checks before the call';
-    throw new Misfit([{ message }]);
+    throw new ValidationError([{ message }]);
   }
-  if (result.issues !== undefined) throw new Misfit(result.issues);
+  if (result.issues !== undefined) throw new ValidationError(result.issues);
   return result.value;
 }
 
@@ -94,6 +94,7 @@ function throwIfZodCheckThrows(schema: StandardSchema<unknown, unknown>, value: 
   try {
     if (schema['~standard'].vendor === 'zod') zod.safeParse?.(value);
   } catch (error) {
-    if (!(error instanceof Error && /synchronous parse/i.test(error.message))) throw new SchemaThrew(error);
+    if (!(error instanceof Error && /synchronous parse/i.test(error.message)))
+      throw new SchemaException(error);
   }
 }

@@ -3,7 +3,7 @@
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
-import type { EntryRange } from '../kvorum.js';
+import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
 import type { LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';

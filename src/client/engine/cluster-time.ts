@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';
-import { decodeServerFrames } from '../../wire/clients/answer-codec.js';
+import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import { ownVersions } from '../../wire/versions.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
@@ -71,7 +71,7 @@ class ClockProbe implements LinkOwner {
 export class ClusterTime implements ClusterTimeSource {
   private readonly context: EngineContext;
   private readonly address: string;
-  private readonly onNews: () => void;
+  private readonly onUpdate: () => void;
   private timeMs = 0;
   /** Local time at which it was received; -Infinity if it must not be used. */
   private learnedAtMs = -Infinity;
@@ -80,12 +80,12 @@ export class ClusterTime implements ClusterTimeSource {
   /** Delays the next probe after a failed one. */
   private readonly pause: Alarm;
 
-  /** `onNews` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. */
-  constructor(context: EngineContext, address: string, onNews: () => void) {
+  /** `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. */
+  constructor(context: EngineContext, address: string, onUpdate: () => void) {
     this.context = context;
     this.address = address;
-    this.onNews = onNews;
-    this.pause = new Alarm(context.alarms, () => this.onNews());
+    this.onUpdate = onUpdate;
+    this.pause = new Alarm(context.alarms, () => this.onUpdate());
   }
 
   /** Records a time that the node reported on its connection. */
@@ -96,7 +96,7 @@ export class ClusterTime implements ClusterTimeSource {
   }
 
   /** Discards the time, because the cluster rejected it as too old. */
-  distrust(): void {
+  invalidate(): void {
     this.learnedAtMs = -Infinity;
   }
 
@@ -120,7 +120,7 @@ export class ClusterTime implements ClusterTimeSource {
         return;
       }
       this.learn(nodeId, clusterTimeMs);
-      this.onNews();
+      this.onUpdate();
     });
     return undefined;
   }

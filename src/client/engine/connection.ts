@@ -5,8 +5,8 @@
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
-import { decodeServerFrames } from '../../wire/clients/answer-codec.js';
-import type { ErrorAnswer, LeaderNotice, ServerFrame, ServerHello } from '../../wire/clients/answers.js';
+import { decodeServerFrames } from '../../wire/clients/response-codec.js';
+import type { ErrorResponse, LeaderNotice, ServerFrame, ServerHello } from '../../wire/clients/responses.js';
 import { mismatchInCloseReason, ownVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
@@ -14,7 +14,7 @@ import type { LinkId } from './env.js';
 import { Liveness } from './liveness.js';
 import { Outbox } from './outbox.js';
 import type { PendingRequest, RequestCarrier, SentRequest } from './pending-request.js';
-import { ReadStanding } from './read-standing.js';
+import { ReadStats } from './read-routing.js';
 import type { EngineResult } from './requests.js';
 import { StreamTable, type StreamHandle, type StreamReader, type StreamRequest } from './streams.js';
 import { Alarm } from './timer-queue.js';
@@ -38,9 +38,9 @@ export interface ConnectionEvents {
   onMembers(hello: ServerHello): void;
   onReady(connection: Connection): void;
   onLeaderNotice(connection: Connection, notice: LeaderNotice): void;
-  onAnswer(connection: Connection, request: SentRequest, answer: EngineResult | ErrorAnswer): void;
+  onResponse(connection: Connection, request: SentRequest, response: EngineResult | ErrorResponse): void;
   /** A response to a request that was given up or sent to another node. */
-  onLateAnswer(answer: EngineResult | ErrorAnswer): void;
+  onLateResponse(response: EngineResult | ErrorResponse): void;
   /** No part of these requests was sent. */
   onUnsent(requests: readonly SentRequest[]): void;
   /** The connection was lost, or a dial failed. `requests` were sent and got no response. */
@@ -71,13 +71,13 @@ export class Connection implements LinkOwner, RequestCarrier {
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
   /** This node's explanation of why there is no leader; empty if there is one. */
-  noLeaderWords = '';
+  noLeaderReason = '';
   /** After NOT_LEADER, the node is not treated as leader until this time. */
   deniedUntilMs = -Infinity;
   /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
   readsOutstanding = 0;
-  readonly reads: ReadStanding;
+  readonly reads: ReadStats;
   readonly clusterTime: ClusterTime;
   /** Why and when the connection was last lost or failed to open. */
   lastError: KvorumError | undefined = undefined;
@@ -97,7 +97,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   private pingId = 0;
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
-  private isRefusing = false;
+  private isSendBlocked = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
   private failures = 0;
@@ -107,7 +107,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.context = context;
     this.address = address;
     this.events = events;
-    this.reads = new ReadStanding(context);
+    this.reads = new ReadStats(context);
     this.clusterTime = new ClusterTime(context, address, () => events.onClusterTime());
     this.outbox = new Outbox({
       send: (message) => this.send(message),
@@ -122,12 +122,12 @@ export class Connection implements LinkOwner, RequestCarrier {
         events.onGathered();
       },
     });
-    this.liveness = this.watch();
+    this.liveness = this.createLiveness();
     this.dialAlarm = new Alarm(context.alarms, () => this.onDialAlarm());
   }
 
-  private watch(): Liveness {
-    const isWaiting = (): boolean => this.outstanding.size > 0 || this.isRefusing;
+  private createLiveness(): Liveness {
+    const isWaiting = (): boolean => this.outstanding.size > 0 || this.isSendBlocked;
     const isListening = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new Liveness(this.context, {
       get isWaiting() {
@@ -172,15 +172,15 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   /** Drops a ready connection and redials immediately. */
-  leave(reason: string): void {
+  reconnect(reason: string): void {
     if (this.state !== 'ready') return;
     this.fail(new KvorumError('UNAVAILABLE', reason));
     this.dial();
   }
 
   /** The machine was suspended while the connection was up: it is closed, and dialed again at once. */
-  suspended(unseenMs: number): void {
-    this.leave(`this machine was suspended for about ${Math.round(unseenMs / 1_000)} s`);
+  suspended(suspendedMs: number): void {
+    this.reconnect(`this machine was suspended for about ${Math.round(suspendedMs / 1_000)} s`);
   }
 
   // ---- requests
@@ -228,8 +228,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   /** Pings now, to check liveness and measure latency. */
-  doubt(nowMs: number): void {
-    if (this.state === 'ready') this.liveness.doubt(nowMs);
+  probe(nowMs: number): void {
+    if (this.state === 'ready') this.liveness.probe(nowMs);
   }
 
   /** Sends the buffered frames, in messages near the target size. */
@@ -244,14 +244,15 @@ export class Connection implements LinkOwner, RequestCarrier {
     const isTaken = this.link !== undefined && env.network.send(this.link, message);
     // A socket can stay in the closing state for long without an event, so a failed send starts the liveness
     // timer as an outstanding request does.
-    if (!isTaken && !this.isRefusing && this.outstanding.size === 0) this.liveness.waits(env.clock.nowMs());
-    this.isRefusing = !isTaken;
+    if (!isTaken && !this.isSendBlocked && this.outstanding.size === 0)
+      this.liveness.startWaiting(env.clock.nowMs());
+    this.isSendBlocked = !isTaken;
     return isTaken;
   }
 
   private left(request: SentRequest, nowMs: number): void {
     request.left(nowMs);
-    if (this.outstanding.size === 0) this.liveness.waits(nowMs);
+    if (this.outstanding.size === 0) this.liveness.startWaiting(nowMs);
     this.outstanding.set(request.requestId, request);
   }
 
@@ -271,7 +272,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   /** Opens a stream. The connection must be ready and below its stream limit. */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
     const isFirst = this.outstanding.size === 0 && this.streams.size === 0;
-    if (isFirst) this.liveness.waits(this.context.env.clock.nowMs());
+    if (isFirst) this.liveness.startWaiting(this.context.env.clock.nowMs());
     return this.streams.add(request, reader, this.nodeId);
   }
 
@@ -292,7 +293,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   linkMessage(message: Uint8Array): void {
     const { link } = this;
     const nowMs = this.context.env.clock.nowMs();
-    this.liveness.heard(nowMs);
+    this.liveness.onReceived(nowMs);
     try {
       for (const frame of decodeServerFrames(message)) {
         // An earlier frame may have closed the connection.
@@ -302,10 +303,12 @@ export class Connection implements LinkOwner, RequestCarrier {
       }
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      const isStranger = error.code === 'PROTOCOL' && this.state === 'dialing';
+      const isForeignServer = error.code === 'PROTOCOL' && this.state === 'dialing';
       const message = `not a kvorum node, or one of another version: ${error.message}`;
       this.fail(
-        isStranger ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details }) : error,
+        isForeignServer
+          ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details })
+          : error,
       );
     }
   }
@@ -318,7 +321,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   private receiveFirst(frame: ServerFrame, nowMs: number): void {
     switch (frame.kind) {
       case 'hello':
-        this.greet(frame, nowMs);
+        this.handleHello(frame, nowMs);
         return;
       case 'error':
         this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
@@ -359,12 +362,12 @@ export class Connection implements LinkOwner, RequestCarrier {
         this.events.onMembers(frame);
         return;
       case 'leader':
-        this.heardOfLeader(frame);
+        this.handleLeaderNotice(frame);
         this.events.onLeaderNotice(this, frame);
         return;
       case 'pong': {
         const roundTripMs = this.liveness.roundTripMs(nowMs);
-        if (roundTripMs !== undefined && frame.requestId === this.pingId) this.measured(roundTripMs);
+        if (roundTripMs !== undefined && frame.requestId === this.pingId) this.recordLatency(roundTripMs);
         return;
       }
       case 'error':
@@ -382,7 +385,7 @@ export class Connection implements LinkOwner, RequestCarrier {
       case 'members':
       case 'memberChanged':
       case 'joined':
-        this.answered(frame, nowMs);
+        this.handleResponse(frame, nowMs);
         return;
       case 'streamData':
       case 'streamEnd':
@@ -393,11 +396,11 @@ export class Connection implements LinkOwner, RequestCarrier {
     }
   }
 
-  private answered(frame: EngineResult | ErrorAnswer, nowMs: number): void {
+  private handleResponse(frame: EngineResult | ErrorResponse, nowMs: number): void {
     const request = this.outstanding.get(frame.requestId);
     // The request was abandoned or moved to another node.
     if (request === undefined) {
-      this.events.onLateAnswer(frame);
+      this.events.onLateResponse(frame);
       return;
     }
     if (frame.kind !== 'error' && frame.kind !== request.rule.answer) {
@@ -406,19 +409,19 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.outstanding.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
     if (frame.kind === 'got') this.reads.measure(request, nowMs);
-    this.events.onAnswer(this, request, frame);
+    this.events.onResponse(this, request, frame);
   }
 
-  private greet(hello: ServerHello, nowMs: number): void {
-    const refusal = this.events.onHello(this, hello);
-    if (refusal instanceof KvorumError) {
-      this.fail(refusal);
+  private handleHello(hello: ServerHello, nowMs: number): void {
+    const rejection = this.events.onHello(this, hello);
+    if (rejection instanceof KvorumError) {
+      this.fail(rejection);
       return;
     }
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
-    this.measured(nowMs - this.openedAtMs);
-    if (refusal === 'duplicate') {
+    this.recordLatency(nowMs - this.openedAtMs);
+    if (rejection === 'duplicate') {
       this.reset();
       this.closeLink('another connection to this node is in use');
       this.state = 'parked';
@@ -431,24 +434,24 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.liveness.begin(nowMs);
     this.leaderId = hello.leaderId;
     this.leaderTerm = hello.term;
-    this.noLeaderWords = '';
+    this.noLeaderReason = '';
     this.deniedUntilMs = -Infinity;
     this.reads.reset();
     this.clusterTime.learn(hello.nodeId, hello.clusterTimeMs);
     this.events.onReady(this);
   }
 
-  private heardOfLeader(notice: LeaderNotice): void {
+  private handleLeaderNotice(notice: LeaderNotice): void {
     this.leaderId = notice.leaderId;
     this.leaderTerm = notice.term;
-    this.noLeaderWords = notice.why;
+    this.noLeaderReason = notice.why;
     if (notice.leaderId === undefined || notice.leaderId !== this.nodeId) return;
     this.deniedUntilMs = -Infinity;
     this.clusterTime.learn(notice.leaderId, notice.clusterTimeMs);
   }
 
   /** Load can inflate a sample but nothing can shrink one, so a lower sample applies immediately. */
-  private measured(latencyMs: number): void {
+  private recordLatency(latencyMs: number): void {
     this.latencyMs = Math.min(latencyMs, 0.8 * this.latencyMs + 0.2 * latencyMs);
   }
 
@@ -494,7 +497,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.outbox.clear();
     this.readsOutstanding = 0;
     this.blockedUntilMs = -Infinity;
-    this.isRefusing = false;
+    this.isSendBlocked = false;
   }
 
   private onDialAlarm(): void {

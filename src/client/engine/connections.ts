@@ -4,14 +4,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import type { Member, ServerHello } from '../../wire/clients/answers.js';
+import type { Member, ServerHello } from '../../wire/clients/responses.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
-import { isFinalRefusal } from './final-refusal.js';
+import { isFinalRejection } from './final-rejection.js';
 import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
-import { isFurther, ReadRoute } from './read-standing.js';
+import { isFurther, ReadRoute } from './read-routing.js';
 import type { StreamRequest } from './streams.js';
 import { Alarm } from './timer-queue.js';
 
@@ -54,7 +54,7 @@ export class Connections {
     this.endpointsOnly = endpointsOnly;
     this.events = events;
     this.onLeaderChange = onLeaderChange;
-    this.reviewAlarm = new Alarm(context.alarms, () => this.review());
+    this.reviewAlarm = new Alarm(context.alarms, () => this.updateLeader());
     for (const endpoint of endpoints) this.add(endpoint);
   }
 
@@ -114,7 +114,7 @@ export class Connections {
     if (nearest && best !== undefined && ++best.reads.share > shareMax) {
       for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
       // A high latency may be one bad sample, such as the handshake of a busy client, so measure again.
-      this.doubtAll(nowMs);
+      this.probeAll(nowMs);
     }
     return best;
   }
@@ -122,7 +122,7 @@ export class Connections {
   private takesFirst(connection: Connection, request: PendingRequest, nowMs: number): boolean {
     return (
       connection !== request.avoid &&
-      connection.reads.mayAnswer(request, nowMs) &&
+      connection.reads.canServe(request, nowMs) &&
       connection.readsOutstanding < this.context.limits.leaderReadsMax &&
       connection.hasRoom(nowMs)
     );
@@ -143,7 +143,7 @@ export class Connections {
       if (request.nodeId !== undefined && connection.nodeId !== request.nodeId) continue;
       isConnected = true;
       if (!connection.hasRoomForStream) continue;
-      if (best === undefined || isFitter(connection, best, request, leader)) best = connection;
+      if (best === undefined || isBetterForStream(connection, best, request, leader)) best = connection;
     }
     if (best !== undefined) return best;
     if (isConnected) {
@@ -164,7 +164,8 @@ export class Connections {
     for (const { address, state, lastError } of this.byAddress.values()) {
       if (state === 'ready' || lastError === undefined) return undefined;
       const { code, message, details } = lastError;
-      if (isFinalRefusal(lastError)) denial ??= new KvorumError(code, `${address}: ${message}`, { details });
+      if (isFinalRejection(lastError))
+        denial ??= new KvorumError(code, `${address}: ${message}`, { details });
     }
     return denial;
   }
@@ -183,13 +184,13 @@ export class Connections {
       const { address, state, lastError } = connection;
       if (state === 'parked') continue;
       reasons[address] =
-        state === 'ready' ? this.standing(connection) : (lastError?.message ?? 'no answer yet');
+        state === 'ready' ? this.describeLeaderView(connection) : (lastError?.message ?? 'no answer yet');
     }
     return reasons;
   }
 
   /** Describes a connected node's view of the leader, and why that leader cannot be used. */
-  private standing({ nodeId, leaderId, noLeaderWords }: Connection): string {
+  private describeLeaderView({ nodeId, leaderId, noLeaderReason: noLeaderWords }: Connection): string {
     if (leaderId === undefined) {
       return `connected to ${nodeId}, which knows no leader${noLeaderWords === '' ? '' : `: ${noLeaderWords}`}`;
     }
@@ -205,7 +206,11 @@ export class Connections {
    * Verifies a node's hello. Takes the cluster id from the first hello and the members from each. `seen` is
    * the newest revision that this client has seen.
    */
-  greeted(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
+  verifyHello(
+    connection: Connection,
+    hello: ServerHello,
+    seen: Revision,
+  ): KvorumError | 'duplicate' | undefined {
     const { context } = this;
     try {
       agreedProtocol(ownVersions, hello, 'this client', 'the node');
@@ -247,11 +252,11 @@ export class Connections {
     this.members = [];
     this.events.onRestored();
     const reason = 'the node belongs to the old cluster, which was replaced by a restore from backup';
-    for (const connection of this.byAddress.values()) if (connection !== first) connection.leave(reason);
+    for (const connection of this.byAddress.values()) if (connection !== first) connection.reconnect(reason);
   }
 
   /** Applies a membership change. A removed member is dropped once its connection ends. */
-  learned({ members }: ServerHello): void {
+  updateMembers({ members }: ServerHello): void {
     if (this.endpointsOnly) return;
     this.members = members;
     for (const connection of [...this.byAddress.values()]) {
@@ -262,7 +267,7 @@ export class Connections {
 
   ready(): void {
     this.dialMembers();
-    this.review();
+    this.updateLeader();
   }
 
   lost(connection: Connection): void {
@@ -272,30 +277,30 @@ export class Connections {
     }
     this.dropFormer(connection);
     this.dialMembers();
-    this.review();
+    this.updateLeader();
   }
 
   /**
    * Reconnects after this machine was suspended. The node may have closed its side meanwhile, and a write
    * sent on such a connection would have an unknown outcome and could not be retried safely.
    */
-  suspended(unseenMs: number): void {
-    for (const connection of this.byAddress.values()) connection.suspended(unseenMs);
+  suspended(suspendedMs: number): void {
+    for (const connection of this.byAddress.values()) connection.suspended(suspendedMs);
   }
 
   /** Handles a node that has stopped responding. */
   suspected(connection: Connection): void {
-    if (connection === this.leaderConnection) this.doubtAll(this.context.env.clock.nowMs());
+    if (connection === this.leaderConnection) this.probeAll(this.context.env.clock.nowMs());
   }
 
   /** Pings all nodes, so that silently dead connections are found before their leader notices are needed. */
-  private doubtAll(nowMs: number): void {
-    for (const connection of this.byAddress.values()) connection.doubt(nowMs);
+  private probeAll(nowMs: number): void {
+    for (const connection of this.byAddress.values()) connection.probe(nowMs);
   }
 
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
-  noticed(leaderId: string | undefined): void {
-    this.review();
+  onLeaderNotice(leaderId: string | undefined): void {
+    this.updateLeader();
     if (leaderId === undefined || this.leaderConnection !== undefined) return;
     for (const connection of this.byAddress.values()) {
       if (connection.state === 'down' && this.leadsTo(connection, leaderId)) connection.dial();
@@ -306,11 +311,11 @@ export class Connections {
   denied(connection: Connection): void {
     const { env, limits } = this.context;
     connection.deniedUntilMs = env.clock.nowMs() + limits.leaderDenialMs;
-    this.review();
+    this.updateLeader();
   }
 
   /** Re-evaluates which node is the leader. */
-  review(): void {
+  updateLeader(): void {
     const nowMs = this.context.env.clock.nowMs();
     let leaderId: string | undefined;
     let fallbackId: string | undefined;
@@ -344,7 +349,7 @@ export class Connections {
     this.leaderConnection = leaderId === undefined ? undefined : this.readyTo(leaderId);
     if (this.leaderConnection === before) return;
     this.route.reset();
-    if (this.leaderConnection === undefined) this.doubtAll(nowMs);
+    if (this.leaderConnection === undefined) this.probeAll(nowMs);
     this.onLeaderChange(this.leaderConnection);
   }
 
@@ -418,8 +423,8 @@ function isBetter(
 ): boolean {
   if ((a === request.avoid) !== (b === request.avoid)) return b === request.avoid;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
-  const aMay = a.reads.mayAnswer(request, nowMs);
-  if (aMay !== b.reads.mayAnswer(request, nowMs)) return aMay;
+  const aMay = a.reads.canServe(request, nowMs);
+  if (aMay !== b.reads.canServe(request, nowMs)) return aMay;
   if (nearest && isFurther(b.latencyMs, a.latencyMs)) return true;
   if (nearest && isFurther(a.latencyMs, b.latencyMs)) return false;
   if (nearest && a.reads.share !== b.reads.share && sharesWith(a, b)) return a.reads.share < b.reads.share;
@@ -427,7 +432,7 @@ function isBetter(
   return nearest && a.latencyMs < b.latencyMs;
 }
 
-function isFitter(
+function isBetterForStream(
   a: Connection,
   b: Connection,
   { avoid, sparesLeader = false }: StreamRequest,

@@ -3,7 +3,7 @@
 
 import { Prng } from '../../base/prng.js';
 import type { Revision } from '../../kv/commands.js';
-import type { ServerHello } from '../../wire/clients/answers.js';
+import type { ServerHello } from '../../wire/clients/responses.js';
 import type { ClientEnv, LinkId } from './env.js';
 import type { ClientLimits } from './limits.js';
 import { TimerQueue } from './timer-queue.js';

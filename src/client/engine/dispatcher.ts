@@ -10,9 +10,9 @@ import type { EngineContext } from './context.js';
 import type { RequestQueue, RequestQueues } from './request-queues.js';
 import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
-import { Suspension } from './liveness.js';
+import { SuspendDetector } from './liveness.js';
 import { Alarm } from './timer-queue.js';
-import { isFinalRefusal } from './final-refusal.js';
+import { isFinalRejection } from './final-rejection.js';
 
 /** How often a full buffer is polled. */
 const congestedMs = 5;
@@ -24,7 +24,7 @@ export class Dispatcher {
   private readonly queues: RequestQueues;
   private readonly fail: (request: PendingRequest, error: KvorumError) => void;
   private readonly congestedAlarm: Alarm;
-  private readonly suspension: Suspension;
+  private readonly suspension: SuspendDetector;
   private readonly deferredPump = (): void => this.pump();
   private isScheduled = false;
   private isStopped = false;
@@ -43,9 +43,9 @@ export class Dispatcher {
     this.queues = queues;
     this.fail = fail;
     this.congestedAlarm = new Alarm(context.alarms, () => this.schedule());
-    this.suspension = new Suspension(context.env.clock, (unseenMs) => {
-      sessions.suspended(unseenMs);
-      connections.suspended(unseenMs);
+    this.suspension = new SuspendDetector(context.env.clock, (suspendedMs) => {
+      sessions.suspended(suspendedMs);
+      connections.suspended(suspendedMs);
     });
   }
 
@@ -64,7 +64,7 @@ export class Dispatcher {
     this.isScheduled = false;
     if (this.isStopped) return;
     const nowMs = this.context.env.clock.nowMs();
-    this.suspension.look(nowMs);
+    this.suspension.check(nowMs);
     const { leader } = this.connections;
     if (leader !== undefined) this.pumpWrites(leader, nowMs);
     this.pumpReads(this.queues.leaderReads, nowMs);
@@ -147,7 +147,7 @@ export class Dispatcher {
     const message = `${connection.address} is not reachable: ${connection.lastError.message}`;
     const { outcome } = request;
     const { lastError: cause } = connection;
-    const { code, details } = isFinalRefusal(cause) ? cause : { code: 'UNAVAILABLE' as const, details: {} };
+    const { code, details } = isFinalRejection(cause) ? cause : { code: 'UNAVAILABLE' as const, details: {} };
     this.fail(request, new KvorumError(code, message, { outcome, details, cause }));
   }
 }

@@ -8,14 +8,14 @@
 import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import type { ErrorAnswer, LeaderNotice, ServerHello } from '../../wire/clients/answers.js';
+import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
 import { AbandonedOpening } from './abandoned-opening.js';
 import type { Connection, ConnectionEvents } from './connection.js';
 import { Connections, type Addresses } from './connections.js';
 import { EngineContext } from './context.js';
 import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from './env.js';
 import { Dispatcher } from './dispatcher.js';
-import { givenUp, remark, timedOut } from './failures.js';
+import { abandonedError, outcomeSuffix, deadlineError } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
 import { momentOf, msBetween, type Moment } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
@@ -26,19 +26,19 @@ import {
   type SentRequest,
 } from './pending-request.js';
 import type { EngineDone, EngineRequest, EngineResult } from './requests.js';
-import { SeenRevision } from './read-standing.js';
+import { SeenRevision } from './read-routing.js';
 import { Sessions, type StampEnd } from './sessions.js';
 import {
-  refusedStream,
-  streamRefusal,
+  rejectedStream,
+  validateStreamRequest,
   type StreamHandle,
   type StreamReader,
   type StreamRequest,
 } from './streams.js';
 import { Alarm, TimerQueue } from './timer-queue.js';
 import { transactionTooLarge } from './transaction-limits.js';
-import { errorOf, judge, losesSession, wasExecuted } from './verdict.js';
-import { isFinalRefusal } from './final-refusal.js';
+import { errorOf, retryActionFor, losesSession, wasExecuted } from './retry-policy.js';
+import { isFinalRejection } from './final-rejection.js';
 
 export interface EngineOptions extends Addresses {
   readonly limits?: Partial<ClientLimits>;
@@ -64,7 +64,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** The nodes that were reported as connected and still are. */
   private readonly connected = new Map<Connection, ConnectedNode>();
   /** Events of this tick, to be reported after it. */
-  private readonly untold: ClientEvent[] = [];
+  private readonly pendingEvents: ClientEvent[] = [];
   private phase: 'idle' | 'running' | 'closing' | 'closed' = 'idle';
   private readonly closeCallbacks: (() => void)[] = [];
   /** One function per pending pause, which ends it early. */
@@ -228,8 +228,14 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     timeoutMs: number,
     done: EngineDone,
   ): Pick<PendingRequest, 'cancel'> {
-    const told = this.beginCall(request, done);
-    const pending = createRequest(this, this.seen.bounding(request), this.nowMs(), timeoutMs, told);
+    const callback = this.beginCall(request, done);
+    const pending = createRequest(
+      this,
+      this.seen.withMinRevision(request),
+      this.nowMs(),
+      timeoutMs,
+      callback,
+    );
     this.accept(pending);
     return pending;
   }
@@ -244,9 +250,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * opened, or loses its connection, ends with an error; resuming on another node is up to the reader.
    */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
-    const connection = this.closedError() ?? streamRefusal(request) ?? this.connections.forStream(request);
+    const connection =
+      this.closedError() ?? validateStreamRequest(request) ?? this.connections.forStream(request);
     if (connection instanceof KvorumError) {
-      return refusedStream(connection, reader, (callback) => this.context.env.timers.defer(callback));
+      return rejectedStream(connection, reader, (callback) => this.context.env.timers.defer(callback));
     }
     return connection.openStream(request, reader);
   }
@@ -264,7 +271,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (this.phase === 'closing') return;
     this.phase = 'closing';
     for (const request of this.deadlines.items()) {
-      this.giveUp(request, givenUp(request, 'CLOSED', 'the client was closed', undefined));
+      this.abandon(request, abandonedError(request, 'CLOSED', 'the client was closed', undefined));
     }
     for (const end of [...this.pauses]) end();
     const closed = new KvorumError('CLOSED', 'the client was closed');
@@ -277,15 +284,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     // Best effort: otherwise the session expires later.
     const operation = { kind: 'closeSession' } as const;
     const { limits, env } = this.context;
-    const farewell = createRequest(
+    const closeRequest = createRequest(
       this,
       { kind: 'write', operation },
       env.clock.nowMs(),
       limits.closeTimeoutMs,
       () => this.context.env.timers.defer(() => this.finishClose()),
     );
-    farewell.stamp(session, session.take());
-    this.admit(farewell);
+    closeRequest.stamp(session, session.take());
+    this.admit(closeRequest);
   }
 
   private finishClose(): void {
@@ -303,7 +310,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return new KvorumError('CLOSED', 'the client is closed; connect again');
   }
 
-  private refusal(request: PendingRequest): KvorumError | undefined {
+  private rejection(request: PendingRequest): KvorumError | undefined {
     const closed = this.closedError();
     if (closed !== undefined) return closed;
     const tooLarge = tooLargeError(request.request);
@@ -330,15 +337,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private accept(request: PendingRequest): void {
-    const refusal = this.refusal(request);
-    if (refusal === undefined) this.admit(request);
-    else this.turnAway(request, refusal);
+    const rejection = this.rejection(request);
+    if (rejection === undefined) this.admit(request);
+    else this.rejectLater(request, rejection);
   }
 
   /** Separate from `accept`, so that accepted requests do not pay for the closure's allocation. */
-  private turnAway(request: PendingRequest, refusal: KvorumError): void {
+  private rejectLater(request: PendingRequest, rejection: KvorumError): void {
     request.finish();
-    this.context.env.timers.defer(() => request.done(refusal));
+    this.context.env.timers.defer(() => request.done(rejection));
   }
 
   private admit(request: PendingRequest): void {
@@ -359,32 +366,32 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onHello(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined {
-    return this.connections.greeted(connection, hello, this.seen.revision);
+    return this.connections.verifyHello(connection, hello, this.seen.revision);
   }
 
   onRestored(): void {
     const message =
       'the cluster was restored from a backup while this request was pending; writes made after the backup are lost, so read the data again';
     for (const request of [...this.deadlines.items()]) {
-      this.giveUp(request, givenUp(request, 'UNAVAILABLE', message, undefined));
+      this.abandon(request, abandonedError(request, 'UNAVAILABLE', message, undefined));
     }
     this.sessions.forget();
   }
 
   onMembers(hello: ServerHello): void {
-    this.connections.learned(hello);
+    this.connections.updateMembers(hello);
   }
 
   onReady(connection: Connection): void {
     const node = nodeOf(connection);
     this.connected.set(connection, node);
-    this.tell({ name: 'connected', event: node });
+    this.emit({ name: 'connected', event: node });
     this.connections.ready();
     this.dispatcher.schedule();
   }
 
   onLeaderNotice(_connection: Connection, notice: LeaderNotice): void {
-    this.connections.noticed(notice.leaderId);
+    this.connections.onLeaderNotice(notice.leaderId);
   }
 
   onGathered(): void {
@@ -420,7 +427,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const node = this.connected.get(connection);
     if (node !== undefined) {
       this.connected.delete(connection);
-      this.tell({ name: 'disconnected', event: { ...node, reason: message } });
+      this.emit({ name: 'disconnected', event: { ...node, reason: message } });
     }
     for (const request of requests) {
       request.lost({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
@@ -428,7 +435,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
     this.abandonedOpening.lost(connection);
     this.connections.lost(connection);
-    if (isFinalRefusal(connection.lastError)) this.denied();
+    if (isFinalRejection(connection.lastError)) this.denied();
     this.dispatcher.schedule();
   }
 
@@ -438,33 +445,36 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (denial === undefined) return;
     for (const request of this.deadlines.items()) {
       const { outcome } = request;
-      this.giveUp(
+      this.abandon(
         request,
-        new KvorumError(denial.code, denial.message + remark(outcome), { outcome, details: denial.details }),
+        new KvorumError(denial.code, denial.message + outcomeSuffix(outcome), {
+          outcome,
+          details: denial.details,
+        }),
       );
     }
   }
 
-  onAnswer(connection: Connection, request: SentRequest, answer: EngineResult | ErrorAnswer): void {
-    if (answer.kind === 'error') {
-      this.refused(connection, request, answer);
+  onResponse(connection: Connection, request: SentRequest, response: EngineResult | ErrorResponse): void {
+    if (response.kind === 'error') {
+      this.rejected(connection, request, response);
       return;
     }
-    connection.reads.heard(request, false);
-    this.seen.heard(answer);
-    this.sessions.heard(request, answer);
-    this.complete(request, 'judged', answer);
+    connection.reads.onResponse(request, false);
+    this.seen.onResponse(response);
+    this.sessions.onResponse(request, response);
+    this.complete(request, 'judged', response);
   }
 
-  onLateAnswer(answer: EngineResult | ErrorAnswer): void {
-    this.abandonedOpening.responded(answer.requestId, answer.kind !== 'error' || wasExecuted(answer));
+  onLateResponse(response: EngineResult | ErrorResponse): void {
+    this.abandonedOpening.responded(response.requestId, response.kind !== 'error' || wasExecuted(response));
   }
 
   /**
    * Moves requests away from the old leader, which may never respond, and ends the back-off of rejected ones.
    */
   private onLeaderChange(leader: Connection | undefined): void {
-    this.tell({ name: 'leader', event: leader === undefined ? undefined : nodeOf(leader) });
+    this.emit({ name: 'leader', event: leader === undefined ? undefined : nodeOf(leader) });
     if (leader === undefined) return;
     this.abandonedOpening.leaderChanged(leader);
     const former = this.lastLeader;
@@ -489,35 +499,39 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
   }
 
-  private tell(event: ClientEvent): void {
+  private emit(event: ClientEvent): void {
     if (this.report === undefined) return;
-    this.untold.push(event);
-    if (this.untold.length > 1) return;
+    this.pendingEvents.push(event);
+    if (this.pendingEvents.length > 1) return;
     this.context.env.timers.defer(() => {
-      for (const each of this.untold.splice(0)) if (this.phase === 'running') this.report?.(each);
+      for (const each of this.pendingEvents.splice(0)) if (this.phase === 'running') this.report?.(each);
     });
   }
 
   // ---- rejections
 
-  private refused(connection: Connection, request: SentRequest, answer: ErrorAnswer): void {
-    const { code } = answer;
-    request.refused(connection, answer);
+  private rejected(connection: Connection, request: SentRequest, response: ErrorResponse): void {
+    const { code } = response;
+    request.rejected(connection, response);
     if (code === 'NOT_LEADER' && request.needsLeader) this.connections.denied(connection);
-    if (code === 'UNAVAILABLE') connection.reads.heard(request, true);
-    const isSessionLost = request.isWrite && losesSession(answer);
+    if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
+    const isSessionLost = request.isWrite && losesSession(response);
     if (isSessionLost) {
       // The session's first write was rejected, so the session was created with a cluster time that is too
       // old.
-      if (request.session?.state === 'opening') connection.clusterTime.distrust();
+      if (request.session?.state === 'opening') connection.clusterTime.invalidate();
       this.sessions.expired(request);
     }
-    const verdict = judge(isSessionLost ? 'SESSION_EXPIRED' : code, request.isWrite, request.mayHaveEffect);
-    switch (verdict) {
+    const action = retryActionFor(
+      isSessionLost ? 'SESSION_EXPIRED' : code,
+      request.isWrite,
+      request.mayHaveEffect,
+    );
+    switch (action) {
       case 'newSession':
       case 'retry':
         // Retry immediately the first time if another node is available; otherwise back off.
-        if (request.refusals === 1 && this.mayAskAnother(request, connection)) {
+        if (request.rejections === 1 && this.canRetryElsewhere(request, connection)) {
           request.retry();
           this.enqueue(request);
         } else {
@@ -528,23 +542,23 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         this.delay(request);
         return;
       case 'fail': {
-        const error = errorOf(code, answer.message, request.outcomeOf(code));
-        this.complete(request, wasExecuted(answer) ? 'judged' : 'dropped', error);
+        const error = errorOf(code, response.message, request.outcomeOf(code));
+        this.complete(request, wasExecuted(response) ? 'judged' : 'dropped', error);
         return;
       }
       default:
-        assertNever(verdict);
+        assertNever(action);
     }
   }
 
-  private mayAskAnother(request: PendingRequest, refusedBy: Connection): boolean {
+  private canRetryElsewhere(request: PendingRequest, rejectedBy: Connection): boolean {
     if (request.cause?.code === 'SESSION_EXPIRED') return true;
-    return request.needsLeader ? this.connections.leader !== refusedBy : true;
+    return request.needsLeader ? this.connections.leader !== rejectedBy : true;
   }
 
   private delay(request: PendingRequest): void {
     const { limits, env, alarms } = this.context;
-    const backOffMs = this.context.backOffMs(request.refusals, limits.retryMsMin, limits.retryMsMax);
+    const backOffMs = this.context.backOffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
     request.delay(alarms, env.clock.nowMs() + backOffMs);
     this.queues.delayed.add(request);
   }
@@ -559,15 +573,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
-    this.giveUp(request, timedOut(request, connections.leader !== undefined, connections));
+    this.abandon(request, deadlineError(request, connections.leader !== undefined, connections));
   }
 
   onCancel(request: PendingRequest, cause: unknown): void {
     if (request.state === 'done') return;
-    this.giveUp(request, givenUp(request, 'ABORTED', 'the call was aborted', cause));
+    this.abandon(request, abandonedError(request, 'ABORTED', 'the call was aborted', cause));
   }
 
-  private giveUp(request: PendingRequest, error: KvorumError): void {
+  private abandon(request: PendingRequest, error: KvorumError): void {
     let end: StampEnd = 'dropped';
     if (request.state === 'sent') {
       // A session's first write is not cancelled even if its caller gave up, because later writes need the

@@ -14,7 +14,7 @@ export interface DescribedConnections {
 }
 
 /** The error for an abandoned call. */
-export function givenUp(
+export function abandonedError(
   request: PendingRequest,
   code: Extract<ErrorCode, 'ABORTED' | 'CLOSED' | 'UNAVAILABLE'>,
   message: string,
@@ -22,14 +22,14 @@ export function givenUp(
 ): KvorumError {
   const { outcome } = request;
   const options = cause === undefined ? { outcome } : { outcome, cause };
-  return new KvorumError(code, message + remark(outcome), options);
+  return new KvorumError(code, message + outcomeSuffix(outcome), options);
 }
 
 /**
  * The error for a call past its deadline: OVERLOADED if nodes rejected it for load, UNAVAILABLE if no node
  * was reachable or able to serve it, TIMEOUT if the response was late.
  */
-export function timedOut(
+export function deadlineError(
   request: PendingRequest,
   leaderKnown: boolean,
   connections: DescribedConnections,
@@ -38,7 +38,7 @@ export function timedOut(
   const endpoints = connections.reasons();
   const details = { timeoutMs, endpoints, ...(cause === undefined ? {} : { cause: cause.code }) };
   const last = cause === undefined ? '' : `; last cause: ${cause.code}: ${cause.message}`;
-  const tail = last + remark(outcome);
+  const tail = last + outcomeSuffix(outcome);
   if (request.state !== 'sent') {
     if (cause?.code === 'OVERLOADED') {
       const message = `the cluster was overloaded for ${timeoutMs} ms${tail}`;
@@ -55,6 +55,6 @@ export function timedOut(
 }
 
 /** The message suffix for an outcome. */
-export function remark(outcome: Outcome): string {
+export function outcomeSuffix(outcome: Outcome): string {
   return outcome === 'unknown' ? '; it may have taken effect' : '';
 }

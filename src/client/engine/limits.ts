@@ -39,7 +39,7 @@ export const streamsMax = 1_000;
 export const updatesWaitingMax = 10_000;
 
 /** Idle keys for which a client remembers whether updates were contended. */
-export const idleLinesMax = 1_000;
+export const idleUpdateQueuesMax = 1_000;
 
 /** Replaced sessions that may still have pending writes. */
 export const retiredSessionsMax = 8;

@@ -44,7 +44,7 @@ export class Liveness {
     this.pingedAtMs = undefined;
   }
 
-  heard(nowMs: number): void {
+  onReceived(nowMs: number): void {
     this.receivedAtMs = nowMs;
     this.isSuspect = false;
   }
@@ -59,7 +59,7 @@ export class Liveness {
   }
 
   /** Marks the start of a wait on an idle connection. */
-  waits(nowMs: number): void {
+  startWaiting(nowMs: number): void {
     // An earlier wait that was abandoned in silence still counts, so short timeouts do not delay the
     // detection of a dead node.
     if (this.receivedAtMs >= this.waitingSinceMs) this.waitingSinceMs = nowMs;
@@ -68,7 +68,7 @@ export class Liveness {
   }
 
   /** Pings immediately, unless a ping is pending. */
-  doubt(nowMs: number): void {
+  probe(nowMs: number): void {
     if (this.pingedAtMs === undefined) this.ping(nowMs);
   }
 
@@ -106,20 +106,20 @@ export class Liveness {
  * Smaller jumps are treated as clock corrections. This is well below the lifetime that a session has left
  * when it is replaced.
  */
-const unseenMsMin = 5_000;
+const suspendedMsMin = 5_000;
 
 /**
  * Detects that this machine was suspended. The monotonic clock stops meanwhile, so expired sessions and dead
  * connections look fresh, but the wall clock keeps running. Setting the wall clock forward looks the same,
  * and harmlessly costs new connections and a new session.
  */
-export class Suspension {
+export class SuspendDetector {
   private readonly clock: Clock;
-  private readonly onSuspended: (unseenMs: number) => void;
+  private readonly onSuspended: (suspendedMs: number) => void;
   private seenAtMs: number;
   private seenAtWallMs: number;
 
-  constructor(clock: Clock, onSuspended: (unseenMs: number) => void) {
+  constructor(clock: Clock, onSuspended: (suspendedMs: number) => void) {
     this.clock = clock;
     this.onSuspended = onSuspended;
     this.seenAtMs = clock.nowMs();
@@ -127,12 +127,12 @@ export class Suspension {
   }
 
   /** Compares the clocks; calls back before it returns when one has run ahead. */
-  look(nowMs: number): void {
+  check(nowMs: number): void {
     const wallMs = this.clock.wallMs();
-    const unseenMs = wallMs - this.seenAtWallMs - (nowMs - this.seenAtMs);
+    const suspendedMs = wallMs - this.seenAtWallMs - (nowMs - this.seenAtMs);
     this.seenAtMs = nowMs;
     this.seenAtWallMs = wallMs;
-    if (unseenMs >= unseenMsMin) this.onSuspended(unseenMs);
+    if (suspendedMs >= suspendedMsMin) this.onSuspended(suspendedMs);
   }
 }
 

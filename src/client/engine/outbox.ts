@@ -13,7 +13,7 @@ const framesPerMessageMax = Math.floor(wireLimits.elementsMax / frameValuesMax) 
 /** The size of a frame apart from keys and values. */
 const frameOverheadBytes = 128;
 
-export interface OutboxEnds {
+export interface OutboxCallbacks {
   /** Returns false if the link rejected the message. */
   send(message: Uint8Array): boolean;
   /** The link accepted the request's message. */
@@ -21,15 +21,15 @@ export interface OutboxEnds {
 }
 
 export class Outbox {
-  private readonly ends: OutboxEnds;
+  private readonly callbacks: OutboxCallbacks;
   // Parallel arrays, with one element per frame.
   private frames: OutgoingFrame[] = [];
   private requests: (PendingRequest | undefined)[] = [];
   private sizes: number[] = [];
   private totalBytes = 0;
 
-  constructor(ends: OutboxEnds) {
-    this.ends = ends;
+  constructor(callbacks: OutboxCallbacks) {
+    this.callbacks = callbacks;
   }
 
   get count(): number {
@@ -61,13 +61,13 @@ export class Outbox {
       const full = bytes + next > wireLimits.messageBytesTarget || i - first >= framesPerMessageMax;
       if (full && i > first) {
         const batch = first === 0 && i === frames.length ? frames : frames.slice(first, i);
-        if (!this.ends.send(encodeOutgoingFrames(batch))) {
+        if (!this.callbacks.send(encodeOutgoingFrames(batch))) {
           this.dropFirst(first);
           return false;
         }
         for (let sent = first; sent < i; sent++) {
           const request = requests[sent];
-          if (request?.state === 'sent') this.ends.left(request, nowMs);
+          if (request?.state === 'sent') this.callbacks.left(request, nowMs);
         }
         first = i;
         bytes = 0;

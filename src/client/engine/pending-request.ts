@@ -9,7 +9,7 @@
 
 import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
-import type { ErrorAnswer } from '../../wire/clients/answers.js';
+import type { ErrorResponse } from '../../wire/clients/responses.js';
 import {
   requestRule,
   type EngineDone,
@@ -21,7 +21,7 @@ import {
 } from './requests.js';
 import type { Session } from './session.js';
 import { Alarm, type Timed, type TimerQueue } from './timer-queue.js';
-import { losesSession, rejectsEveryCopy } from './verdict.js';
+import { losesSession, rejectsEveryCopy } from './retry-policy.js';
 
 /** Why the last attempt failed. */
 export interface Cause {
@@ -45,7 +45,7 @@ export interface RequestOwner {
 }
 
 /** The fields and transitions common to all states. */
-export interface RequestFacts extends Timed {
+export interface RequestBase extends Timed {
   readonly request: EngineRequest;
   readonly lane: Lane;
   /** The request's position in its queue, set by that queue. */
@@ -68,7 +68,7 @@ export interface RequestFacts extends Timed {
   readonly session: Session | undefined;
   readonly sequence: number;
   /** Consecutive rejections; determines the back-off. */
-  readonly refusals: number;
+  readonly rejections: number;
   readonly cause: Cause | undefined;
   /** The node that just rejected this read; other nodes are preferred. */
   readonly avoid: RequestCarrier | undefined;
@@ -98,7 +98,7 @@ export interface RequestFacts extends Timed {
   /** sent -> queued: it moves to another node. The copy may still take effect. */
   takenBack(): void;
   /** Records the node's rejection. A separate call makes the transition. */
-  refused(connection: RequestCarrier, answer: ErrorAnswer): void;
+  rejected(connection: RequestCarrier, response: ErrorResponse): void;
   /** sent -> queued, after a rejection. */
   retry(): void;
   /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
@@ -112,15 +112,15 @@ export interface RequestFacts extends Timed {
   cancel(cause?: unknown): void;
 }
 
-export interface QueuedRequest extends RequestFacts {
+export interface QueuedRequest extends RequestBase {
   readonly state: 'queued';
 }
 
-export interface DelayedRequest extends RequestFacts {
+export interface DelayedRequest extends RequestBase {
   readonly state: 'delayed';
 }
 
-export interface SentRequest extends RequestFacts {
+export interface SentRequest extends RequestBase {
   readonly state: 'sent';
   readonly connection: RequestCarrier;
   /** Each attempt has its own id. */
@@ -131,7 +131,7 @@ export interface SentRequest extends RequestFacts {
   readonly sentAtMs: number;
 }
 
-export interface DoneRequest extends RequestFacts {
+export interface DoneRequest extends RequestBase {
   readonly state: 'done';
 }
 
@@ -153,11 +153,11 @@ export function createRequest(
  * machine has processed this copy without executing it, whatever outcome the node reports for the write as a
  * whole.
  */
-function isDead(answer: ErrorAnswer): boolean {
-  return answer.outcome === 'none' || answer.code === 'STALE' || losesSession(answer);
+function isDead(response: ErrorResponse): boolean {
+  return response.outcome === 'none' || response.code === 'STALE' || losesSession(response);
 }
 
-class RequestRecord implements RequestFacts {
+class RequestRecord implements RequestBase {
   state: PendingRequest['state'] = 'queued';
   readonly request: EngineRequest;
   readonly rule: RequestRule<EngineRequest>;
@@ -179,11 +179,11 @@ class RequestRecord implements RequestFacts {
   sentAtMs = 0;
   session: Session | undefined = undefined;
   sequence = 0;
-  refusals = 0;
+  rejections = 0;
   cause: Cause | undefined = undefined;
   avoid: RequestCarrier | undefined = undefined;
   /** The current attempt was rejected. */
-  private isRefused = false;
+  private isRejected = false;
   private copiesOpen = 0;
   private retryAlarm: Alarm | undefined = undefined;
   private readonly owner: RequestOwner;
@@ -258,7 +258,7 @@ class RequestRecord implements RequestFacts {
     this.connection = connection;
     this.requestId = requestId;
     this.hasLeft = false;
-    this.isRefused = false;
+    this.isRejected = false;
   }
 
   left(nowMs: number): void {
@@ -276,33 +276,33 @@ class RequestRecord implements RequestFacts {
   }
 
   lost(cause: Cause): void {
-    this.expectOnTheWay('lost');
+    this.expectInFlight('lost');
     this.cause = cause;
     this.toQueued();
   }
 
   takenBack(): void {
-    this.expectOnTheWay('taken back');
+    this.expectInFlight('taken back');
     this.toQueued();
   }
 
-  refused(connection: RequestCarrier, answer: ErrorAnswer): void {
-    this.expectOnTheWay('refused');
-    this.isRefused = true;
-    if (this.isWrite && rejectsEveryCopy(answer)) this.copiesOpen = 0;
-    else if (this.rule.takesEffect && isDead(answer)) this.copiesOpen--;
-    this.cause = { code: answer.code, message: `${connection.address}: ${answer.message}` };
+  rejected(connection: RequestCarrier, response: ErrorResponse): void {
+    this.expectInFlight('refused');
+    this.isRejected = true;
+    if (this.isWrite && rejectsEveryCopy(response)) this.copiesOpen = 0;
+    else if (this.rule.takesEffect && isDead(response)) this.copiesOpen--;
+    this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
     this.avoid = connection;
-    this.refusals++;
+    this.rejections++;
   }
 
   retry(): void {
-    assert(this.state === 'sent' && this.isRefused, 'a request was tried again without a refusal');
+    assert(this.state === 'sent' && this.isRejected, 'a request was tried again without a refusal');
     this.toQueued();
   }
 
   delay(alarms: TimerQueue, untilMs: number): void {
-    assert(this.state === 'sent' && this.isRefused, 'a request was delayed without a refusal');
+    assert(this.state === 'sent' && this.isRejected, 'a request was delayed without a refusal');
     this.state = 'delayed';
     this.connection = undefined;
     this.retryAlarm ??= new Alarm(alarms, () => this.owner.onRetry(this as PendingRequest));
@@ -337,9 +337,9 @@ class RequestRecord implements RequestFacts {
     this.connection = undefined;
   }
 
-  private expectOnTheWay(what: string): void {
+  private expectInFlight(what: string): void {
     this.expect('sent', what);
-    assert(this.hasLeft && !this.isRefused, 'a request that was not on its way cannot be lost or answered');
+    assert(this.hasLeft && !this.isRejected, 'a request that was not on its way cannot be lost or answered');
   }
 
   private expect(state: PendingRequest['state'], what: string): void {

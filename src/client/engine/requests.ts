@@ -10,30 +10,30 @@ import type {
   Guard,
   LeaseId,
   Revision,
-  SessionStamp,
+  SessionHeader,
   TransactionOperation,
 } from '../../kv/commands.js';
-import { commandLevels, formatLevels, newestPartOf } from '../../kv/format-level.js';
+import { commandLevels, formatLevels, newestFeatureOf } from '../../kv/format-level.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
 import type { ChangeMemberRequest, JoinRequest } from '../../wire/clients/requests.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type {
-  ChangesAnswer,
-  CountAnswer,
-  FormatRaisedAnswer,
-  GetAnswer,
-  JoinAnswer,
-  LeaseKeysAnswer,
-  LeasesAnswer,
-  MemberChangedAnswer,
-  MembersAnswer,
-  RangeAnswer,
-  RevisionAtAnswer,
-  StatusAnswer,
-  TransactionAnswer,
-  WriteAnswer,
-} from '../../wire/clients/answers.js';
+  ChangesResponse,
+  CountResponse,
+  FormatRaisedResponse,
+  GetResponse,
+  JoinResponse,
+  LeaseKeysResponse,
+  LeasesResponse,
+  MemberChangedResponse,
+  MembersResponse,
+  RangeResponse,
+  RevisionAtResponse,
+  StatusResponse,
+  TransactionResponse,
+  WriteResponse,
+} from '../../wire/clients/responses.js';
 
 /**
  * `leader`: the leader, unless it is busy or missing. `nearest`: the connected node with the lowest latency.
@@ -176,26 +176,26 @@ export type EngineRequest =
 export type RequestKind = EngineRequest['kind'];
 
 /** The response type of each request kind. A conflict is a result, not an error: `written` with that code. */
-export interface EngineAnswers extends Record<RequestKind, { readonly kind: string }> {
-  readonly write: WriteAnswer;
-  readonly transaction: TransactionAnswer;
-  readonly readTransaction: TransactionAnswer;
-  readonly get: GetAnswer;
-  readonly range: RangeAnswer;
-  readonly count: CountAnswer;
-  readonly status: StatusAnswer;
-  readonly raiseFormat: FormatRaisedAnswer;
-  readonly history: ChangesAnswer;
-  readonly changes: ChangesAnswer;
-  readonly revisionAt: RevisionAtAnswer;
-  readonly leases: LeasesAnswer;
-  readonly leaseKeys: LeaseKeysAnswer;
-  readonly members: MembersAnswer;
-  readonly changeMember: MemberChangedAnswer;
-  readonly join: JoinAnswer;
+export interface EngineResponses extends Record<RequestKind, { readonly kind: string }> {
+  readonly write: WriteResponse;
+  readonly transaction: TransactionResponse;
+  readonly readTransaction: TransactionResponse;
+  readonly get: GetResponse;
+  readonly range: RangeResponse;
+  readonly count: CountResponse;
+  readonly status: StatusResponse;
+  readonly raiseFormat: FormatRaisedResponse;
+  readonly history: ChangesResponse;
+  readonly changes: ChangesResponse;
+  readonly revisionAt: RevisionAtResponse;
+  readonly leases: LeasesResponse;
+  readonly leaseKeys: LeaseKeysResponse;
+  readonly members: MembersResponse;
+  readonly changeMember: MemberChangedResponse;
+  readonly join: JoinResponse;
 }
 
-export type EngineResult = EngineAnswers[RequestKind];
+export type EngineResult = EngineResponses[RequestKind];
 
 /** Called exactly once, never before `submit` has returned. */
 export type EngineDone = (result: EngineResult | KvorumError) => void;
@@ -213,7 +213,7 @@ export interface RequestRule<Request extends EngineRequest> {
   /** Whether it changes state, so that a copy without a response may have taken effect. */
   readonly takesEffect: boolean;
   /** The frame kind of its response. */
-  readonly answer: EngineAnswers[Request['kind']]['kind'];
+  readonly answer: EngineResponses[Request['kind']]['kind'];
   /** An estimate of the frame's size without its fixed part. */
   bytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
@@ -230,7 +230,7 @@ export interface RequestRule<Request extends EngineRequest> {
     request: Request,
     requestId: number,
     timeoutMs: number,
-    stamp: SessionStamp | undefined,
+    stamp: SessionHeader | undefined,
   ): RequestFrame;
 }
 
@@ -242,13 +242,13 @@ const writing = {
   readFrom: (): ReadFrom => 'leaderOnly',
   readsNewest: (): boolean => false,
   readsRecent: (): boolean => false,
-  level: (request: EngineWrite | EngineTransaction): number => commandLevels[newestPartOf(request)],
+  level: (request: EngineWrite | EngineTransaction): number => commandLevels[newestFeatureOf(request)],
   endpoint: (): undefined => undefined,
   frame: (
     { operation, guard }: EngineWrite | EngineTransaction,
     requestId: number,
     timeoutMs: number,
-    stamp: SessionStamp | undefined,
+    stamp: SessionHeader | undefined,
   ): RequestFrame => {
     const session = defined(stamp, 'the stamp of a write that is sent');
     return { kind: 'write', requestId, timeoutMs, session, operation, guard };

@@ -6,7 +6,7 @@ import {
   claimOf,
   type SessionId,
   type SessionSlot,
-  type SessionStamp,
+  type SessionHeader,
   type SlotClaim,
 } from '../../kv/commands.js';
 import { sessionWindow } from './limits.js';
@@ -44,8 +44,8 @@ export class Session {
   }
 
   /** Accounts for time that the monotonic clock missed. */
-  age(unseenMs: number): void {
-    this.confirmedAtMs -= unseenMs;
+  age(suspendedMs: number): void {
+    this.confirmedAtMs -= suspendedMs;
   }
 
   /** Sequences handed out and not settled. */
@@ -78,8 +78,8 @@ export class Session {
   }
 
   /** Records the slot reported in a write response. */
-  learn(told: SessionSlot): void {
-    this.claim = claimOf(this.id, told.slot, told);
+  learn(reported: SessionSlot): void {
+    this.claim = claimOf(this.id, reported.slot, reported);
   }
 
   /** Identifies the session by its id again, until a response reports its slot. */
@@ -91,7 +91,7 @@ export class Session {
    * The stamp for one attempt. Attempts of one write may use the id or the slot; the cluster treats both as
    * the same session.
    */
-  stamp(sequence: number): SessionStamp {
+  stamp(sequence: number): SessionHeader {
     const { claim } = this;
     if (claim !== undefined && sequence !== 1) {
       return {

@@ -68,9 +68,9 @@ export class Sessions {
   }
 
   /** Records the session slot, if the response has one. Called just before the request completes. */
-  heard({ session }: PendingRequest, answer: EngineResult): void {
-    if (session === undefined || (answer.kind !== 'written' && answer.kind !== 'transacted')) return;
-    if (answer.sessionSlot !== undefined) session.learn(answer.sessionSlot);
+  onResponse({ session }: PendingRequest, response: EngineResult): void {
+    if (session === undefined || (response.kind !== 'written' && response.kind !== 'transacted')) return;
+    if (response.sessionSlot !== undefined) session.learn(response.sessionSlot);
   }
 
   /** Drops the request's session, which the cluster does not know. */
@@ -79,9 +79,9 @@ export class Sessions {
   }
 
   /** Ages all sessions by the time for which the machine was suspended. */
-  suspended(unseenMs: number): void {
-    this.current?.age(unseenMs);
-    for (const session of this.retired) session.age(unseenMs);
+  suspended(suspendedMs: number): void {
+    this.current?.age(suspendedMs);
+    for (const session of this.retired) session.age(suspendedMs);
   }
 
   /**

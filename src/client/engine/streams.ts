@@ -7,10 +7,10 @@ import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
-import type { StreamData, StreamEnd } from '../../wire/clients/answers.js';
+import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { streamsMax } from './limits.js';
 import type { ReadFrom } from './requests.js';
-import { errorOf } from './verdict.js';
+import { errorOf } from './retry-policy.js';
 
 export interface StreamRequest {
   /** The kind of stream; ASCII. */
@@ -53,8 +53,8 @@ class Stream implements StreamHandle {
   private readonly windowBytes: number;
   private readonly reader: StreamReader;
   private readonly send: SendFrame;
-  private readonly onOver: () => void;
-  private isOver = false;
+  private readonly onEnded: () => void;
+  private isEnded = false;
   /** Bytes that the node may still send; negative if its last frame exceeded the credit. */
   private creditBytes: number;
   /** Given to the reader and not consumed. */
@@ -69,7 +69,7 @@ class Stream implements StreamHandle {
     { creditBytes }: StreamRequest,
     reader: StreamReader,
     send: SendFrame,
-    onOver: () => void,
+    onEnded: () => void,
   ) {
     this.streamId = streamId;
     this.nodeId = nodeId;
@@ -77,11 +77,11 @@ class Stream implements StreamHandle {
     this.creditBytes = creditBytes;
     this.reader = reader;
     this.send = send;
-    this.onOver = onOver;
+    this.onEnded = onEnded;
   }
 
   consumed(bytes: number): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     const isPossible = Number.isSafeInteger(bytes) && bytes >= 0 && bytes <= this.heldBytes;
     assert(isPossible, `a stream's reader consumed ${bytes} of ${this.heldBytes} bytes`);
     this.heldBytes -= bytes;
@@ -96,9 +96,9 @@ class Stream implements StreamHandle {
   }
 
   close(): void {
-    if (this.isOver) return;
-    this.isOver = true;
-    this.onOver();
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.onEnded();
     this.send({ kind: 'closeStream', requestId: this.streamId });
   }
 
@@ -118,28 +118,28 @@ class Stream implements StreamHandle {
   }
 
   end(error: KvorumError | undefined): void {
-    if (this.isOver) return;
-    this.isOver = true;
-    this.onOver();
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.onEnded();
     this.reader.end(error);
   }
 }
 
-export interface StreamTableEnds {
+export interface StreamTableCallbacks {
   nextRequestId(): number;
   send(frame: OutgoingFrame): void;
 }
 
 export class StreamTable {
-  private readonly ends: StreamTableEnds;
+  private readonly callbacks: StreamTableCallbacks;
   /** At most `streamsMax`. */
   private readonly open = new Map<number, Stream>();
   /** Ids of this link's streams lie between the two, ascending. */
   private firstId = Infinity;
   private lastId = -Infinity;
 
-  constructor(ends: StreamTableEnds) {
-    this.ends = ends;
+  constructor(callbacks: StreamTableCallbacks) {
+    this.callbacks = callbacks;
   }
 
   get size(): number {
@@ -153,9 +153,9 @@ export class StreamTable {
   /** Opens a stream. The caller has checked the capacity and the arguments. */
   add(request: StreamRequest, reader: StreamReader, nodeId: string | undefined): StreamHandle {
     assert(this.hasRoom, `more than ${streamsMax} streams on one connection`);
-    const requestId = this.ends.nextRequestId();
+    const requestId = this.callbacks.nextRequestId();
     const { topic, argument, creditBytes } = request;
-    const send: SendFrame = (frame) => this.ends.send(frame);
+    const send: SendFrame = (frame) => this.callbacks.send(frame);
     const stream = new Stream(requestId, nodeId, request, reader, send, () => this.open.delete(requestId));
     this.firstId = Math.min(this.firstId, requestId);
     this.lastId = requestId;
@@ -196,26 +196,26 @@ export class StreamTable {
 }
 
 /** A stream that could not be opened. Its reader gets the error after the caller has received the handle. */
-export function refusedStream(
+export function rejectedStream(
   error: KvorumError,
   reader: StreamReader,
   defer: (callback: () => void) => void,
 ): StreamHandle {
-  let isOver = false;
+  let isEnded = false;
   defer(() => {
-    if (!isOver) reader.end(error);
+    if (!isEnded) reader.end(error);
   });
   return {
     nodeId: undefined,
     consumed: () => undefined,
     close: () => {
-      isOver = true;
+      isEnded = true;
     },
   };
 }
 
 /** Validates a stream request, and returns the error if there is one. */
-export function streamRefusal({ argument, creditBytes }: StreamRequest): KvorumError | undefined {
+export function validateStreamRequest({ argument, creditBytes }: StreamRequest): KvorumError | undefined {
   const { streamArgumentBytesMax: bytesMax, streamCreditBytesMax: creditMax } = wireLimits;
   if (!Number.isSafeInteger(creditBytes) || creditBytes < 1 || creditBytes > creditMax) {
     const message = `creditBytes of a stream must be an integer 1 .. ${creditMax}, not ${creditBytes}`;

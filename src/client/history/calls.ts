@@ -3,17 +3,17 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { DeleteOperation, PutOperation, Revision, TransactionOperation } from '../../kv/commands.js';
-import type { TransactionAnswer, WriteAnswer } from '../../wire/clients/answers.js';
+import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
-import { answered, previousError } from '../call-errors.js';
-import type { EngineAnswers, EngineRequest, RequestKind } from '../engine/requests.js';
+import { responseOrThrow, previousError } from '../call-errors.js';
+import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
 import { getAt, readAt, readOf } from '../read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
 
 /** The client's functions for sending requests. */
-export interface Asking {
+export interface Requester {
   /** The default timeout of a call. */
   readonly timeoutMs: number;
   nowMs(): number;
@@ -21,28 +21,29 @@ export interface Asking {
   call<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,
-  ): Promise<EngineAnswers[Kind] | KvorumError>;
-  write(operation: PutOperation | DeleteOperation, options: WriteOptions): Promise<WriteAnswer>;
-  commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer>;
+  ): Promise<EngineResponses[Kind] | KvorumError>;
+  write(operation: PutOperation | DeleteOperation, options: WriteOptions): Promise<WriteResponse>;
+  commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse>;
 }
 
-export function historyCalls(asking: Asking, options: WriteOptions): HistoryCalls {
-  const within = timeLeftOf(asking, options);
+export function historyCalls(requester: Requester, options: WriteOptions): HistoryCalls {
+  const within = timeLeftOf(requester, options);
   check.guardOf(options.guard);
-  const ask = async <Kind extends RequestKind>(
+  const send = async <Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
-  ): Promise<EngineAnswers[Kind]> => answered(await asking.call<Kind>(request, within()), request);
+  ): Promise<EngineResponses[Kind]> =>
+    responseOrThrow(await requester.call<Kind>(request, within()), request);
   // Linearizable, so that a future revision is rejected immediately. A lagging node would wait for it.
   const newest = readAt(0);
   return {
     keyHistory: (key, revision, limit) =>
-      ask<'history'>({ kind: 'history', key, limit, ...newest, revision }),
+      send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
     changes: (span, after, revision) => {
-      const place = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
-      return ask<'changes'>({ kind: 'changes', ...span, ...place, ...newest, revision });
+      const position = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
+      return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
-    get: (key, revision) => ask<'get'>(getAt(key, revision)),
-    commit: (operation) => asking.commit(operation, { ...within(), guard: options.guard }),
+    get: (key, revision) => send<'get'>(getAt(key, revision)),
+    commit: (operation) => requester.commit(operation, { ...within(), guard: options.guard }),
   };
 }
 
@@ -50,29 +51,33 @@ export function historyCalls(asking: Asking, options: WriteOptions): HistoryCall
  * Writes a key, then reads it at the preceding revision to get the previous entry. The result is the same
  * however often the write was retried, and the cluster stores nothing extra for it.
  */
-export async function writeAndLookBack(
-  asking: Asking,
+export async function writeAndReadPrevious(
+  requester: Requester,
   operation: PutOperation | DeleteOperation,
   options: WriteOptions,
 ): Promise<{ readonly count: number; readonly revision: Revision; readonly previous: Entry | undefined }> {
-  const within = timeLeftOf(asking, options);
-  const { count, revision } = await asking.write(operation, options);
+  const within = timeLeftOf(requester, options);
+  const { count, revision } = await requester.write(operation, options);
   const before = revision - 1;
   const wasAbsent =
     before === 0 || operation.condition?.revision === 0 || (operation.kind === 'delete' && count === 0);
   if (wasAbsent) return { count, revision, previous: undefined };
   const read = { ...readOf({ consistency: 'serializable' }), revision: before, minRevision: before };
-  const answer = await asking.call<'get'>({ kind: 'get', key: operation.key, ...read }, within());
-  if (answer instanceof KvorumError) throw previousError(answer, operation, revision);
-  return { count, revision, previous: answer.record === undefined ? undefined : new Entry(answer.record) };
+  const response = await requester.call<'get'>({ kind: 'get', key: operation.key, ...read }, within());
+  if (response instanceof KvorumError) throw previousError(response, operation, revision);
+  return {
+    count,
+    revision,
+    previous: response.record === undefined ? undefined : new Entry(response.record),
+  };
 }
 
 /**
  * Starts a call's deadline. The returned function gives the options for each request, with the remaining
  * time.
  */
-function timeLeftOf(asking: Asking, options: CallOptions): () => CallOptions {
-  const deadlineMs = asking.nowMs() + check.timeoutOf(options.timeoutMs, asking.timeoutMs);
+function timeLeftOf(requester: Requester, options: CallOptions): () => CallOptions {
+  const deadlineMs = requester.nowMs() + check.timeoutOf(options.timeoutMs, requester.timeoutMs);
   const signal = check.signalOf(options.signal);
-  return () => ({ timeoutMs: Math.max(1, deadlineMs - asking.nowMs()), signal });
+  return () => ({ timeoutMs: Math.max(1, deadlineMs - requester.nowMs()), signal });
 }

@@ -10,25 +10,25 @@ import type {
   Revision,
   TransactionOperation,
 } from '../../kv/commands.js';
-import type { ChangesAnswer, GetAnswer, TransactionAnswer } from '../../wire/clients/answers.js';
+import type { ChangesResponse, GetResponse, TransactionResponse } from '../../wire/clients/responses.js';
 import { subMax, wireLimits } from '../../wire/limits.js';
-import { shownKey } from '../call-errors.js';
+import { formatKey } from '../call-errors.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
-import { askRevisions, namedKeysMax, revisionOf } from '../transactions/changed-keys.js';
+import { revisionReadSteps, namedKeysMax, revisionOf } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
 
 /** The requests that these calls make. Each is limited to the call's remaining time. */
 export interface HistoryCalls {
-  keyHistory(key: ByteString, revision: Revision, limit: number): Promise<ChangesAnswer>;
+  keyHistory(key: ByteString, revision: Revision, limit: number): Promise<ChangesResponse>;
   /** A `revision` of 0 means up to the latest. */
-  changes(span: KeySpan, after: Place, revision: Revision): Promise<ChangesAnswer>;
+  changes(span: KeySpan, after: Position, revision: Revision): Promise<ChangesResponse>;
   /** `revision` must be at least 1. */
-  get(key: ByteString, revision: Revision): Promise<GetAnswer>;
-  commit(operation: TransactionOperation): Promise<TransactionAnswer>;
+  get(key: ByteString, revision: Revision): Promise<GetResponse>;
+  commit(operation: TransactionOperation): Promise<TransactionResponse>;
 }
 
-interface Place {
+interface Position {
   readonly revision: Revision;
   readonly sub: number;
 }
@@ -36,7 +36,7 @@ interface Place {
 /** The maximum number of changed keys that `diff` and `undo` handle. */
 const differencesMax = 10_000;
 /** The number of concurrent reads. */
-const readsAtOnce = 64;
+const concurrentReads = 64;
 /**
  * The most deleted keys that get a compare each. With the keys named in a conflict, they fit a transaction's
  * range limit.
@@ -92,17 +92,17 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
     if (record !== undefined) return [{ kind: 'put', key, value: record.value }];
     return last.get(key)?.deleted === true ? [] : [{ kind: 'delete', key }];
   });
-  const compare = stillAsOf(revision, keys, last);
+  const compare = unchangedSinceCompares(revision, keys, last);
   const operationsLeft = storeLimits.transactionOperationsMax - success.length - compare.length;
   const named = keys.slice(0, Math.max(0, Math.min(namedKeysMax, operationsLeft)));
-  const failure = askRevisions(named);
-  const answer = await calls.commit({ kind: 'transaction', compare, success, failure });
-  if (answer.path.charCodeAt(0) === 1) return { revision: answer.revision, keys: success.length };
+  const failure = revisionReadSteps(named);
+  const response = await calls.commit({ kind: 'transaction', compare, success, failure });
+  if (response.path.charCodeAt(0) === 1) return { revision: response.revision, keys: success.length };
   const written = named.flatMap((key, at) => {
-    const now = revisionOf(answer, at);
+    const now = revisionOf(response, at);
     return now === (last.get(key)?.deleted === true ? 0 : revision)
       ? []
-      : [{ key: shownKey(key), revision: now }];
+      : [{ key: formatKey(key), revision: now }];
   });
   const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
   const how = names.length > 0 ? `: ${names.join(', ')}` : ', or there were too many later writes to check';
@@ -121,7 +121,7 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
  * covers the keys between them. If one compare and one step per key would exceed the transaction limit, all
  * keys share one range.
  */
-function stillAsOf(
+function unchangedSinceCompares(
   revision: Revision,
   keys: readonly ByteString[],
   last: ReadonlyMap<ByteString, ChangeRecord>,
@@ -148,8 +148,8 @@ async function recordsAt(
   const records: (KeyRecord | undefined)[] = [];
   // Nothing existed at revision 0, and a read at revision 0 would return the latest state.
   if (revision === 0) return records;
-  for (let at = 0; at < keys.length; at += readsAtOnce) {
-    const some = keys.slice(at, at + readsAtOnce).map((key) => calls.get(key, revision));
+  for (let at = 0; at < keys.length; at += concurrentReads) {
+    const some = keys.slice(at, at + concurrentReads).map((key) => calls.get(key, revision));
     for (const { record } of await Promise.all(some)) records.push(record);
   }
   return records;
@@ -163,7 +163,7 @@ async function lastChanges(
   to: Revision,
 ): Promise<Map<ByteString, ChangeRecord>> {
   const last = new Map<ByteString, ChangeRecord>();
-  let after: Place = { revision: from, sub: subMax };
+  let after: Position = { revision: from, sub: subMax };
   let through = to;
   for (;;) {
     const { changes, more, revision } = await calls.changes(span, after, through);

@@ -4,17 +4,17 @@
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../kv/commands.js';
-import type { LeaseKeysAnswer, LeasesAnswer, WriteAnswer } from '../../wire/clients/answers.js';
+import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
-import { Patience } from '../patience.js';
+import { WaitScope } from '../wait-scope.js';
 import { timeLeftMs } from '../time-left.js';
 import { endSubscriptions } from '../watch/subscription.js';
 import { Holders } from './holders.js';
-import { LeaseKeeper } from './keeper.js';
+import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
 import { showFields } from '../printable.js';
@@ -27,9 +27,9 @@ interface LeaseKeysPage {
 
 /** The requests that leases need. Arguments are already validated, and each rejects with the call's error. */
 export interface ClusterCalls {
-  write(operation: GrantLeaseOperation | RevokeLeaseOperation, options: WriteOptions): Promise<WriteAnswer>;
-  leases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesAnswer>;
-  leaseKeys(page: LeaseKeysPage, options: CallOptions): Promise<LeaseKeysAnswer>;
+  write(operation: GrantLeaseOperation | RevokeLeaseOperation, options: WriteOptions): Promise<WriteResponse>;
+  leases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesResponse>;
+  leaseKeys(page: LeaseKeysPage, options: CallOptions): Promise<LeaseKeysResponse>;
 }
 
 /** Keys per page. */
@@ -45,8 +45,8 @@ const closeTimeoutMs = 1_000;
 /** How long `close` waits for the functions of `withLock` and `lead` to return. */
 const closeGraceMs = 4_000;
 /** The back-off between attempts to re-register. */
-const againMsMin = 100;
-const againMsMax = 2_000;
+const retryMsMin = 100;
+const retryMsMax = 2_000;
 
 const decoder = new TextDecoder();
 
@@ -61,7 +61,7 @@ export class Leases {
   readonly holders = new Holders();
   readonly #engine: ClientEngine;
   readonly #calls: ClusterCalls;
-  readonly #keeper: LeaseKeeper;
+  readonly #keeper: LeaseRenewer;
   readonly #open = new Set<OpenLease>();
   /** All leases of this client, including ended ones. */
   readonly #own = new WeakSet<LeaseState>();
@@ -82,7 +82,7 @@ export class Leases {
   constructor(engine: ClientEngine, calls: ClusterCalls) {
     this.#engine = engine;
     this.#calls = calls;
-    this.#keeper = new LeaseKeeper(engine);
+    this.#keeper = new LeaseRenewer(engine);
   }
 
   /** Whether `close` has anything to revoke. */
@@ -121,7 +121,7 @@ export class Leases {
   }
 
   /** Grants a lease that this client does not renew. */
-  async grantUnkept(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
+  async grantWithoutRenewal(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
     for (;;) {
       const id = await this.#tryToGrant(ttlMs, options, (granted) => granted);
       if (id !== undefined) return id;
@@ -164,8 +164,8 @@ export class Leases {
       await lease[Symbol.asyncDispose]();
       throw error;
     }
-    const again = { timeoutMs: Math.min(ttlMs, timeoutMsMax), guard: options.guard };
-    return new KeptRegistration(this.#engine, register, lease, () => this.grant(ttlMs, again));
+    const retryOptions = { timeoutMs: Math.min(ttlMs, timeoutMsMax), guard: options.guard };
+    return new RenewedRegistration(this.#engine, register, lease, () => this.grant(ttlMs, retryOptions));
   }
 
   /**
@@ -195,9 +195,9 @@ export class Leases {
   }
 
   async #within(timeMs: number, awaited: Promise<unknown>, error: KvorumError): Promise<void> {
-    const patience = new Patience();
-    patience.endAfter(this.#engine, timeMs, () => error);
-    await patience.race(awaited).finally(() => patience.close());
+    const scope = new WaitScope();
+    scope.endAfter(this.#engine, timeMs, () => error);
+    await scope.race(awaited).finally(() => scope.close());
   }
 
   async #whileInFlight<T>(lease: Revocable, action: (lease: Revocable) => Promise<T>): Promise<T> {
@@ -271,7 +271,7 @@ export class Leases {
   }
 }
 
-function revocableOf({ id, refusal }: OpenLease): Revocable {
+function revocableOf({ id, grantError: refusal }: OpenLease): Revocable {
   return { id, mayExist: refusal.then((error) => error === undefined || mayHaveBeenGranted(error)) };
 }
 
@@ -280,7 +280,7 @@ function mayHaveBeenGranted(error: unknown): boolean {
   return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CONFLICT';
 }
 
-class KeptRegistration implements Registration {
+class RenewedRegistration implements Registration {
   readonly #engine: ClientEngine;
   readonly #register: RegisterFunction;
   readonly #grant: () => Promise<OpenLease>;
@@ -350,8 +350,8 @@ class KeptRegistration implements Registration {
       if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();
-    const againMs = Math.min(againMsMin * 2 ** this.#failures++, againMsMax);
-    this.#engine.pause(againMs / 2, againMs, () => void this.#begin());
+    const retryMs = Math.min(retryMsMin * 2 ** this.#failures++, retryMsMax);
+    this.#engine.pause(retryMs / 2, retryMs, () => void this.#begin());
   }
 
   static {

@@ -6,7 +6,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type Moment } from '../engine/liveness.js';
 import type { Alarm } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
-import type { KeptLease, LeaseKeeper } from './keeper.js';
+import type { RenewedLease, LeaseRenewer } from './renewer.js';
 import type { Lease } from './types.js';
 import { showFields } from '../printable.js';
 
@@ -24,19 +24,19 @@ export interface LeaseCalls {
 /**
  * Fractions of the TTL: when to renew, and how much earlier than the cluster to consider the lease expired.
  */
-const keepPart = 1 / 3;
-const marginPart = 1 / 10;
-/** Renewals due within this fraction of the TTL, and at most `gatherMsMax`, share one write. */
-const gatherPart = 1 / 30;
-const gatherMsMax = 100;
+const renewFraction = 1 / 3;
+const marginFraction = 1 / 10;
+/** Renewals due within this fraction of the TTL, and at most `batchMsMax`, share one write. */
+const batchFraction = 1 / 30;
+const batchMsMax = 100;
 
-export class OpenLease implements Lease, KeptLease {
+export class OpenLease implements Lease, RenewedLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** Resolves when the grant completes: with its error, or `undefined` on success. */
-  readonly refusal: Promise<KvorumError | undefined>;
+  readonly grantError: Promise<KvorumError | undefined>;
   readonly #engine: ClientEngine;
-  readonly #keeper: LeaseKeeper;
+  readonly #keeper: LeaseRenewer;
   readonly #calls: LeaseCalls;
   readonly #alarm: Alarm;
   /** When the last successful grant or renewal was sent. */
@@ -50,7 +50,7 @@ export class OpenLease implements Lease, KeptLease {
   /** `granting`: the grant request, if it is still in flight. */
   constructor(
     engine: ClientEngine,
-    keeper: LeaseKeeper,
+    keeper: LeaseRenewer,
     calls: LeaseCalls,
     lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: Moment },
     granting: Promise<unknown> = Promise.resolve(),
@@ -61,15 +61,15 @@ export class OpenLease implements Lease, KeptLease {
     this.id = lease.id;
     this.ttlMs = lease.ttlMs;
     this.#confirmed = lease.sent;
-    this.#alarm = engine.alarm(() => this.#look());
-    this.#await(this.ttlMs * keepPart);
-    this.refusal = granting.then(
+    this.#alarm = engine.alarm(() => this.#onAlarm());
+    this.#scheduleAlarm(this.ttlMs * renewFraction);
+    this.grantError = granting.then(
       () => void (this.#isGranted = true),
       (error: unknown) => {
         // Calls reject only with `KvorumError`.
-        const refusal = error as KvorumError;
-        this.close(refusal);
-        return refusal;
+        const grantError = error as KvorumError;
+        this.close(grantError);
+        return grantError;
       },
     );
   }
@@ -120,8 +120,8 @@ export class OpenLease implements Lease, KeptLease {
     try {
       await this.#calls.revoke(this, options);
     } catch (error) {
-      const isRefused = KvorumError.is(error) && error.outcome === 'none';
-      if (!isRefused) this.close(revoked);
+      const isRejected = KvorumError.is(error) && error.outcome === 'none';
+      if (!isRejected) this.close(revoked);
       throw error;
     }
     this.close(revoked);
@@ -149,14 +149,15 @@ export class OpenLease implements Lease, KeptLease {
     this.#controller?.abort(reason);
   }
 
-  kept(sent: Moment): void {
+  onRenewed(sent: Moment): void {
     if (this.#end !== undefined || sent.nowMs < this.#confirmed.nowMs) return;
     this.#confirmed = sent;
-    this.#await(this.ttlMs * keepPart);
+    this.#scheduleAlarm(this.ttlMs * renewFraction);
   }
 
-  notKept(): void {
-    if (this.isAlive) this.#await(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * gatherPart);
+  onRenewalFailed(): void {
+    if (this.isAlive)
+      this.#scheduleAlarm(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * batchFraction);
   }
 
   gone(): void {
@@ -165,18 +166,18 @@ export class OpenLease implements Lease, KeptLease {
 
   /** How long the lease counts as alive after its last confirmation. */
   get #lifeMs(): number {
-    return this.ttlMs * (1 - marginPart);
+    return this.ttlMs * (1 - marginFraction);
   }
 
   /** Sets the alarm for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
-  #await(afterMs: number): void {
-    const stepMs = Math.min(gatherMsMax, this.ttlMs * gatherPart);
+  #scheduleAlarm(afterMs: number): void {
+    const stepMs = Math.min(batchMsMax, this.ttlMs * batchFraction);
     const atMs = this.#confirmed.nowMs + afterMs;
     // Rounded down, so that renewals are batched.
     this.#alarm.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#confirmed.nowMs + this.#lifeMs));
   }
 
-  #look(): void {
+  #onAlarm(): void {
     if (!this.isAlive) return;
     this.#keeper.keep(this);
     // Until the renewal completes, the next event is the expiry.

@@ -106,29 +106,29 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
 /** A key that lost its first and last line looks like this, and a path hardly ever. */
 const mayBeSecret = /\n|^[\w+/=-]{40,}$/;
 
-const askAgainMs = 60_000;
+const reloadMs = 60_000;
 /**
  * The reload interval after a failed handshake or lost connection, when the credentials may no longer be
  * trusted.
  */
-const askAgainSoonMs = 1_000;
+const reloadAfterFailureMs = 1_000;
 /** How long a dial waits for a reload before it uses the current credentials. */
-const patienceMs = 1_000;
+const reloadWaitMs = 1_000;
 /**
  * The same after a lost connection, which usually has other causes, and when finding the new leader is
  * urgent.
  */
-const shortPatienceMs = 50;
+const shortReloadWaitMs = 50;
 
 /** The credentials of one client, reloaded if a loader is given. */
 export class CredentialSource {
-  readonly #ask: (() => Promise<TlsCredentials>) | undefined;
+  readonly #load: (() => Promise<TlsCredentials>) | undefined;
   readonly #nowMs: () => number;
   #credentials: TlsCredentials;
-  #askedAtMs: number;
+  #loadedAtMs: number;
   /** The number of the latest reload; only its result counts. */
-  #asked = 0;
-  #isAsking = false;
+  #loadCount = 0;
+  #isLoading = false;
   #hasFailed = false;
   #wasLost = false;
   /** The credentials were reloaded after a failure, and no connection has succeeded since. */
@@ -137,16 +137,16 @@ export class CredentialSource {
   #waiting: Promise<void> | undefined;
   #warning = '';
 
-  /** `ask` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
+  /** `load` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
   constructor(
     credentials: TlsCredentials,
-    ask: (() => Promise<TlsCredentials>) | undefined,
+    load: (() => Promise<TlsCredentials>) | undefined,
     nowMs = platform.nowMs,
   ) {
     this.#credentials = credentials;
-    this.#ask = ask;
+    this.#load = load;
     this.#nowMs = nowMs;
-    this.#askedAtMs = nowMs();
+    this.#loadedAtMs = nowMs();
   }
 
   get principal(): string | undefined {
@@ -155,12 +155,13 @@ export class CredentialSource {
 
   /** The credentials to dial with now. Never rejects. */
   async current(): Promise<TlsCredentials> {
-    const passedMs = this.#nowMs() - this.#askedAtMs;
-    const isDue = passedMs >= askAgainMs;
-    const isDoubtful = (this.#hasFailed || this.#wasLost) && !this.#isAsking && passedMs >= askAgainSoonMs;
-    if (this.#ask !== undefined && (isDoubtful || isDue)) {
-      const waitMs = isDue || this.#hasFailed ? patienceMs : shortPatienceMs;
-      this.#waiting = this.#renew(this.#ask, waitMs);
+    const passedMs = this.#nowMs() - this.#loadedAtMs;
+    const isDue = passedMs >= reloadMs;
+    const isDoubtful =
+      (this.#hasFailed || this.#wasLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
+    if (this.#load !== undefined && (isDoubtful || isDue)) {
+      const waitMs = isDue || this.#hasFailed ? reloadWaitMs : shortReloadWaitMs;
+      this.#waiting = this.#renew(this.#load, waitMs);
     }
     await this.#waiting;
     return this.#credentials;
@@ -178,37 +179,37 @@ export class CredentialSource {
    */
   failed(used: TlsCredentials): boolean {
     this.#hasFailed = true;
-    return this.#ask !== undefined && (used !== this.#credentials || !this.#isSecondTry);
+    return this.#load !== undefined && (used !== this.#credentials || !this.#isSecondTry);
   }
 
-  #renew(ask: () => Promise<TlsCredentials>, waitMs: number): Promise<void> {
-    const number = ++this.#asked;
-    this.#askedAtMs = this.#nowMs();
-    this.#isAsking = true;
+  #renew(load: () => Promise<TlsCredentials>, waitMs: number): Promise<void> {
+    const number = ++this.#loadCount;
+    this.#loadedAtMs = this.#nowMs();
+    this.#isLoading = true;
     const isSecondTry = this.#hasFailed || this.#wasLost;
     this.#hasFailed = false;
     this.#wasLost = false;
     return new Promise((resolve) => {
-      const patience = platform.setTimeout(resolve, waitMs).unref();
+      const timer = platform.setTimeout(resolve, waitMs).unref();
       const end = (credentials: TlsCredentials | Error): void => {
-        platform.clearTimeout(patience);
-        if (number === this.#asked) {
+        platform.clearTimeout(timer);
+        if (number === this.#loadCount) {
           this.#isSecondTry = isSecondTry;
           this.#take(credentials);
         }
         resolve();
       };
-      ask().then(end, end);
+      load().then(end, end);
     });
   }
 
-  #take(answer: TlsCredentials | Error): void {
-    this.#isAsking = false;
-    if (answer instanceof Error) {
-      this.#warn(answer.message);
+  #take(result: TlsCredentials | Error): void {
+    this.#isLoading = false;
+    if (result instanceof Error) {
+      this.#warn(result.message);
       return;
     }
-    this.#credentials = answer;
+    this.#credentials = result;
     this.#warning = '';
   }
 

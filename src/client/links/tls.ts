@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, connect, type TLSSocket } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { identityOfUri, identityScheme } from '../../certificates/identity.js';
-import { chainFaultOf, judge, refusalOf } from '../../certificates/judge.js';
+import { chainFaultOf, verifyCertificate, certificateRejection } from '../../certificates/verify.js';
 import { subjectNamesOf } from '../../certificates/x509.js';
 import type { CredentialSource, TlsCredentials } from './tls-credentials.js';
 
@@ -14,7 +14,7 @@ export interface Target {
   readonly port: number | string;
 }
 
-type Taker = (error: Error | null, socket?: TLSSocket) => void;
+type SocketCallback = (error: Error | null, socket?: TLSSocket) => void;
 
 const namesCharactersMax = 200;
 
@@ -40,12 +40,12 @@ export class TlsDial {
   }
 
   /**
-   * The `createConnection` hook for node:http. Calls `take` once with the socket or an error, unless `end` is
+   * The `createConnection` hook for node:http. Calls `callback` once with the socket or an error, unless `end` is
    * called first.
    */
-  open(target: Target, take: Taker): void {
+  open(target: Target, callback: SocketCallback): void {
     void this.#source.current().then((credentials) => {
-      if (!this.#isOver) this.#begin(credentials, target, take);
+      if (!this.#isOver) this.#begin(credentials, target, callback);
     });
   }
 
@@ -61,16 +61,17 @@ export class TlsDial {
     return this.#source.failed(this.#used);
   }
 
-  #begin(credentials: TlsCredentials, { host, port }: Target, take: Taker): void {
+  #begin(credentials: TlsCredentials, { host, port }: Target, callback: SocketCallback): void {
     this.#used = credentials;
     const expected = credentials.servername ?? host;
-    let shown: X509Certificate | undefined;
+    let peerCertificate: X509Certificate | undefined;
     // Node gives the leaf only once: each later call returns the next certificate of the chain.
-    const certificate = (): X509Certificate | undefined => (shown ??= socket.getPeerX509Certificate());
-    const settle: Taker = (error, socket) => {
+    const certificate = (): X509Certificate | undefined =>
+      (peerCertificate ??= socket.getPeerX509Certificate());
+    const settle: SocketCallback = (error, socket) => {
       if (this.#isOver) return;
       this.#isOver = true;
-      take(error, socket);
+      callback(error, socket);
     };
     const socket: TLSSocket = connect({
       host,
@@ -80,7 +81,7 @@ export class TlsDial {
       servername: isAddress(expected) ? '' : expected,
       ALPNProtocols: ['http/1.1'],
       rejectUnauthorized: true,
-      checkServerIdentity: () => strangerError(certificate(), credentials.cluster, expected),
+      checkServerIdentity: () => verifyNodeIdentity(certificate(), credentials.cluster, expected),
     });
     this.#socket = socket;
     if (!this.#holdsProcess) socket.unref();
@@ -89,7 +90,7 @@ export class TlsDial {
     socket.prependListener('secure', certificate);
     socket.once('secureConnect', () => {
       if (!socket.isSessionReused()) {
-        this.#endsAtNode = shown !== undefined && identityUriOf(shown) !== undefined;
+        this.#endsAtNode = peerCertificate !== undefined && identityUriOf(peerCertificate) !== undefined;
         return settle(null, socket);
       }
       socket.destroy(
@@ -99,7 +100,7 @@ export class TlsDial {
         ),
       );
     });
-    socket.on('error', (error) => settle(handshakeError(error, shown, socket)));
+    socket.on('error', (error) => settle(handshakeError(error, peerCertificate, socket)));
   }
 }
 
@@ -115,40 +116,54 @@ function identityUriOf(certificate: X509Certificate): string | undefined {
  * Verifies the identity in a certificate whose chain is trusted. Returns an error if it is not an acceptable
  * node.
  */
-function strangerError(
-  shown: X509Certificate | undefined,
+function verifyNodeIdentity(
+  peerCertificate: X509Certificate | undefined,
   cluster: string | undefined,
   host: string,
 ): Error | undefined {
-  if (shown === undefined) return refusalOf(shown, 'a node must present a certificate');
+  if (peerCertificate === undefined)
+    return certificateRejection(peerCertificate, 'a node must present a certificate');
   try {
-    const uri = identityUriOf(shown);
+    const uri = identityUriOf(peerCertificate);
     if (uri !== undefined) {
       // A client whose certificate names no cluster accepts a node of any cluster, if the host name matches.
       const wanted = cluster ?? identityOfUri(uri)?.cluster ?? '';
-      const { kind } = judge(shown, { cluster: wanted, names: new Map(), denied: new Set() });
-      if (kind !== 'node') return refusalOf(shown, 'it is a user certificate, not a node certificate');
+      const { kind } = verifyCertificate(peerCertificate, {
+        cluster: wanted,
+        names: new Map(),
+        denied: new Set(),
+      });
+      if (kind !== 'node')
+        return certificateRejection(peerCertificate, 'it is a user certificate, not a node certificate');
     }
     // A node without a URI is named by `tls.names` of the cluster file, which clients do not have.
     const isOfOwnCluster = cluster !== undefined && uri !== undefined;
-    if (isOfOwnCluster || checkServerIdentity(host, shown.toLegacyObject()) === undefined) return undefined;
+    if (isOfOwnCluster || checkServerIdentity(host, peerCertificate.toLegacyObject()) === undefined)
+      return undefined;
   } catch (error) {
     return error as Error;
   }
-  const { subjectAltName = 'no host at all' } = shown;
-  return refusalOf(shown, `it is for ${subjectAltName.slice(0, namesCharactersMax)}, and not for ${host}`);
+  const { subjectAltName = 'no host at all' } = peerCertificate;
+  return certificateRejection(
+    peerCertificate,
+    `it is for ${subjectAltName.slice(0, namesCharactersMax)}, and not for ${host}`,
+  );
 }
 
-function handshakeError(error: Error, shown: X509Certificate | undefined, socket: TLSSocket): Error {
-  // An error from `strangerError` already has a suitable message.
+function handshakeError(
+  error: Error,
+  peerCertificate: X509Certificate | undefined,
+  socket: TLSSocket,
+): Error {
+  // An error from `verifyNodeIdentity` already has a suitable message.
   if (KvorumError.is(error) || !socket.authorizationError) return error;
   // Node has no code for some of OpenSSL's errors, such as a violated name constraint.
   const { code = 'UNSPECIFIED', message } = error as NodeJS.ErrnoException;
   const fault = code === 'UNSPECIFIED' ? message : chainFaultOf(code);
   // Bun does not expose a certificate that it has rejected.
-  if (shown === undefined)
+  if (peerCertificate === undefined)
     return new KvorumError('IDENTITY', `the node's certificate was rejected: ${fault}`);
-  return refusalOf(shown, fault);
+  return certificateRejection(peerCertificate, fault);
 }
 
 /** Describes a TLS error; `undefined` for other errors. Alerts may arrive after the handshake. */

@@ -6,7 +6,7 @@ import { randomFillSync } from 'node:crypto';
 // A named import, because CommonJS transforms (jest with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
-import { codeHeader } from '../../wire/clients/refusal.js';
+import { codeHeader } from '../../wire/clients/rejection.js';
 import { wireLimits } from '../../wire/limits.js';
 import { connectionHeader, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
@@ -33,8 +33,8 @@ const closeTimeoutMs = 250;
 /** A close frame carries at most 123 bytes of reason. */
 const closeReasonCharactersMax = 120;
 /** Limits on reading the body of an HTTP response that rejects the connection. */
-const refusalBytesMax = 1_024;
-const refusalTimeoutMs = 1_000;
+const rejectionBytesMax = 1_024;
+const rejectionTimeoutMs = 1_000;
 
 export class WebSocketClient implements ClientNetwork {
   private readonly options: WebSocketClientOptions;
@@ -42,7 +42,7 @@ export class WebSocketClient implements ClientNetwork {
   private lastLink = 0;
   private readonly sockets = new Map<LinkId, WebSocket>();
   /** Every socket that has not ended, also those whose link is closed already. */
-  private readonly living = new Set<WebSocket>();
+  private readonly liveSockets = new Set<WebSocket>();
   private readonly drained: (() => void)[] = [];
 
   constructor(options: WebSocketClientOptions) {
@@ -70,7 +70,7 @@ export class WebSocketClient implements ClientNetwork {
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
         generateMask: masks.generate,
-        ...(holdsProcess ? {} : { finishRequest: endUnheld }),
+        ...(holdsProcess ? {} : { finishRequest: endWithUnref }),
         // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
@@ -83,7 +83,7 @@ export class WebSocketClient implements ClientNetwork {
       if (isDirect || dial?.endsAtNode === true) masks.disable();
     });
     this.sockets.set(link, socket);
-    this.living.add(socket);
+    this.liveSockets.add(socket);
     this.listen(link, address, socket, dial);
     return link;
   }
@@ -116,7 +116,7 @@ export class WebSocketClient implements ClientNetwork {
   /** Calls `done` once all sockets have ended: nothing of this network keeps the process alive then. */
   whenDrained(done: () => void): void {
     this.drained.push(done);
-    if (this.living.size === 0) platform.setImmediate(() => this.reportDrained());
+    if (this.liveSockets.size === 0) platform.setImmediate(() => this.reportDrained());
   }
 
   private listen(link: LinkId, address: string, socket: WebSocket, dial: TlsDial | undefined): void {
@@ -141,22 +141,22 @@ export class WebSocketClient implements ClientNetwork {
       const { statusCode: status = 0, headers } = response;
       const code = headers[codeHeader];
       isDenied = code === 'DENIED';
-      readRefusal({ status, isNode: status === 403 || code !== undefined }, response, (words) => {
-        fault ??= words;
+      readRejection({ status, isNode: status === 403 || code !== undefined }, response, (description) => {
+        fault ??= description;
         socket.terminate();
       });
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
       isDistrusted ||= KvorumError.is(error, 'IDENTITY');
-      fault ??= isOpen ? wordsOf(error) : dialFaultOf(error, dial !== undefined);
+      fault ??= isOpen ? describeError(error) : dialFaultOf(error, dial !== undefined);
     });
     socket.on('close', (code, reason) => {
       const mayRenew = dial?.end(isOpen) === true;
-      this.living.delete(socket);
+      this.liveSockets.delete(socket);
       const text = reason.length > 0 ? reason.toString('utf8') : `connection closed (${code})`;
       if (this.sockets.delete(link)) this.handler?.onClosed(link, fault ?? text, isDenied && !mayRenew);
       this.options.onEnded?.(address, isDistrusted && !mayRenew);
-      if (this.living.size === 0) this.reportDrained();
+      if (this.liveSockets.size === 0) this.reportDrained();
     });
   }
 
@@ -166,7 +166,7 @@ export class WebSocketClient implements ClientNetwork {
 }
 
 /** Sends the request for the upgrade, over a socket that does not keep the process alive. */
-function endUnheld(request: Parameters<NonNullable<WebSocket.ClientOptions['finishRequest']>>[0]): void {
+function endWithUnref(request: Parameters<NonNullable<WebSocket.ClientOptions['finishRequest']>>[0]): void {
   request.once('socket', (socket) => socket.unref());
   request.end();
 }
@@ -175,10 +175,10 @@ function endUnheld(request: Parameters<NonNullable<WebSocket.ClientOptions['fini
  * Reads why a server rejected the upgrade; a node gives a one-line reason. `done` may be called more than
  * once, and the first call counts.
  */
-function readRefusal(
+function readRejection(
   { status, isNode }: { readonly status: number; readonly isNode: boolean },
   response: NodeJS.ReadableStream,
-  done: (words: string) => void,
+  done: (description: string) => void,
 ): void {
   if (!isNode) {
     done(`not a kvorum node: it answered with HTTP status ${status}`);
@@ -186,29 +186,29 @@ function readRefusal(
   }
   let bytes = Buffer.alloc(0);
   const end = (): void => {
-    platform.clearTimeout(patience);
-    const [line = ''] = bytes.subarray(0, refusalBytesMax).toString().split('\n');
+    platform.clearTimeout(timer);
+    const [line = ''] = bytes.subarray(0, rejectionBytesMax).toString().split('\n');
     done(`refused by the node: ${line.trim() === '' ? `HTTP status ${status}` : line.trim()}`);
   };
-  const patience = platform.setTimeout(end, refusalTimeoutMs).unref();
+  const timer = platform.setTimeout(end, rejectionTimeoutMs).unref();
   response.on('data', (part: Buffer) => {
     bytes = Buffer.concat([bytes, part]);
-    if (bytes.length >= refusalBytesMax) end();
+    if (bytes.length >= rejectionBytesMax) end();
   });
   for (const name of ['end', 'error', 'close']) response.on(name, end);
 }
 
-function wordsOf(error: NodeJS.ErrnoException): string {
+function describeError(error: NodeJS.ErrnoException): string {
   const { message, code } = error;
   return tlsFaultOf(error) ?? (message === '' ? (code ?? 'connection failed') : message);
 }
 
 /** Describes why a dial failed. Servers that are not kvorum nodes fail in many different ways. */
 function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
-  const words = wordsOf(error);
-  const isHandshake = error.code?.startsWith('HPE_') === true || /Sec-WebSocket|[Uu]pgrade/.test(words);
-  if (isHandshake) return `not a kvorum node: it does not answer as a WebSocket server (${words})`;
-  if (words !== 'socket hang up') return words;
+  const description = describeError(error);
+  const isHandshake = error.code?.startsWith('HPE_') === true || /Sec-WebSocket|[Uu]pgrade/.test(description);
+  if (isHandshake) return `not a kvorum node: it does not answer as a WebSocket server (${description})`;
+  if (description !== 'socket hang up') return description;
   // A TLS server silently closes a plaintext connection.
   const other = isSecure ? 'one' : 'one that speaks TLS (wss://), or one';
   return `closed the connection before the handshake: not a kvorum node, or ${other} that is stopping`;

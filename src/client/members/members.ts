@@ -1,7 +1,7 @@
 // Implements `kv.members`: lists and changes members through the leader. Every request is idempotent, because
 // a new leader reports success for a change that has already been made.
 
-import type { EngineAnswers, EngineChangeMember, EngineJoin } from '../engine/requests.js';
+import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
 import { timeLeftMs } from '../time-left.js';
@@ -10,16 +10,16 @@ import type { ClusterMember, Members } from './types.js';
 
 /** Each function sends one request and returns its response. */
 export interface MembersCalls {
-  list(options: CallOptions): Promise<EngineAnswers['members']>;
-  change(request: EngineChangeMember, options: CallOptions): Promise<EngineAnswers['changeMember']>;
-  join(request: EngineJoin, options: CallOptions): Promise<EngineAnswers['join']>;
+  list(options: CallOptions): Promise<EngineResponses['members']>;
+  change(request: EngineChangeMember, options: CallOptions): Promise<EngineResponses['changeMember']>;
+  join(request: EngineJoin, options: CallOptions): Promise<EngineResponses['join']>;
   /** The engine's clock. */
   nowMs(): number;
   /** The default timeout of a call. */
   readonly timeoutMs: number;
 }
 
-export class MembersOfCluster implements Members {
+export class MembersClient implements Members {
   readonly #calls: MembersCalls;
 
   constructor(calls: MembersCalls) {
@@ -58,7 +58,7 @@ export class MembersOfCluster implements Members {
    * @internal Sends a joining node's identity to the leader, and returns what the node needs to become a
    * member.
    */
-  async join(request: Omit<EngineJoin, 'kind'>, options: CallOptions): Promise<EngineAnswers['join']> {
+  async join(request: Omit<EngineJoin, 'kind'>, options: CallOptions): Promise<EngineResponses['join']> {
     return this.#calls.join({ kind: 'join', ...request }, options);
   }
 

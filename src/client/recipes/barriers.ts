@@ -4,13 +4,13 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Kvorum } from '../kvorum.js';
+import type { Kvorum } from '../api.js';
 import type { LeaseState, WatchPosition } from '../options.js';
-import type { Patience } from '../patience.js';
+import type { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
-import { contendersOf, lookAt, type LineState } from './line.js';
-import { commit, seenThrough } from './see-through.js';
+import { contendersOf, readWaitQueue, type WaitQueueState } from './wait-queue.js';
+import { commit, noTimeout } from './retry-txn.js';
 
 export interface Party {
   readonly kv: Pick<Kvorum, 'txn' | 'range' | 'watch' | 'changesSince'>;
@@ -21,14 +21,14 @@ export interface Party {
   readonly once: boolean;
   /** The lease of the party's key. */
   readonly lease: LeaseState;
-  readonly patience: Patience;
+  readonly patience: WaitScope;
 }
 
 /** Resolves when `parties` parties have arrived, including this one. */
 export async function awaitParties(party: Party): Promise<void> {
-  const { kv, name, parties, lease, patience } = party;
+  const { kv, name, parties, lease, patience: scope } = party;
   const prefix = `${name}/`;
-  const { contenders, revision } = await patience.race(arrive(kv, prefix, lease));
+  const { contenders, revision } = await scope.race(arrive(kv, prefix, lease));
   const there = new Set(contenders.map(({ key }) => key));
   if (there.size >= parties) return;
   if (party.once) {
@@ -46,7 +46,7 @@ export async function awaitParties(party: Party): Promise<void> {
 
 /** Every change in order, from a watch, or by polling while the watch stalls. It ends only by throwing. */
 async function* changesAfter(
-  { kv, engine, patience }: Party,
+  { kv, engine, patience: scope }: Party,
   prefix: string,
   start: WatchPosition,
 ): AsyncGenerator<WatchEvent> {
@@ -54,7 +54,7 @@ async function* changesAfter(
     const watch = kv.watch({ prefix, startAfter: position, resync: false });
     try {
       for (;;) {
-        const batch = await patience.race(nextOrStall(engine, watch));
+        const batch = await scope.race(nextOrStall(engine, watch));
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
         if (batch === 'stalled') break;
         yield* batch.events;
@@ -64,7 +64,7 @@ async function* changesAfter(
       watch.close();
     }
     for (let more = true; more;) {
-      const page = await patience.race(kv.changesSince(position, { prefix, ...seenThrough }));
+      const page = await scope.race(kv.changesSince(position, { prefix, ...noTimeout }));
       yield* page.events;
       ({ position, more } = page);
     }
@@ -72,16 +72,16 @@ async function* changesAfter(
 }
 
 /** Writes this party's key and returns the parties present at that revision. */
-async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promise<LineState> {
+async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promise<WaitQueueState> {
   const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
   try {
     const { results, revision } = await kv.txn({ success: [put, { range: { prefix } }] });
     return { contenders: contendersOf(prefix, results[1]?.entries ?? []), revision };
   } catch (error) {
-    if (KvorumError.is(error, 'RESULT_GONE')) return lookAt(kv, prefix, { keysOnly: true });
+    if (KvorumError.is(error, 'RESULT_GONE')) return readWaitQueue(kv, prefix, { keysOnly: true });
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   }
   // There are more keys under the name than a transaction may read.
   const { revision } = await commit(kv, { success: [put] });
-  return lookAt(kv, prefix, { revision, keysOnly: true });
+  return readWaitQueue(kv, prefix, { revision, keysOnly: true });
 }

@@ -7,8 +7,8 @@ import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { WatchPosition } from '../options.js';
 import type { Step } from '../transactions/types.js';
-import { contendersOf, lookAt, type Contender, type LineCalls } from './line.js';
-import { seenThrough } from './see-through.js';
+import { contendersOf, readWaitQueue, type Contender, type WaitQueueCalls } from './wait-queue.js';
+import { noTimeout } from './retry-txn.js';
 
 const hexDigits = [...'0123456789abcdef'];
 /** Lease ids have at most 14 digits, so the search must not go deeper. */
@@ -21,7 +21,7 @@ const searchRequestsMax = 24;
  * history is compacted, or has more than `changesMax` changes under the prefix.
  */
 export async function arrivedBetween(
-  kv: LineCalls,
+  kv: WaitQueueCalls,
   prefix: string,
   { from, below }: { readonly from: Revision; readonly below: Revision },
   changesMax: number,
@@ -30,11 +30,9 @@ export async function arrivedBetween(
   const limit = Math.min(below - from + 1, changesMax, 1_000);
   let position: WatchPosition = { revision: from - 1 };
   for (let read = 0; read < changesMax; read += limit) {
-    const page = await kv
-      .changesSince(position, { prefix, limit, ...seenThrough })
-      .catch((error: unknown) => {
-        if (!KvorumError.is(error, 'COMPACTED')) throw error;
-      });
+    const page = await kv.changesSince(position, { prefix, limit, ...noTimeout }).catch((error: unknown) => {
+      if (!KvorumError.is(error, 'COMPACTED')) throw error;
+    });
     if (page === undefined) return undefined;
     for (const { keyText, entry } of page.events) {
       if (entry === undefined) entries.delete(keyText);
@@ -53,18 +51,20 @@ export async function arrivedBetween(
  * requests.
  */
 export async function olderThan(
-  kv: LineCalls,
+  kv: WaitQueueCalls,
   prefix: string,
   below: Revision,
 ): Promise<readonly Contender[]> {
   const entries = await search(kv, prefix, below).catch((error: unknown) => {
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   });
-  const found = entries ? contendersOf(prefix, entries) : (await lookAt(kv, prefix, seenThrough)).contenders;
+  const found = entries
+    ? contendersOf(prefix, entries)
+    : (await readWaitQueue(kv, prefix, noTimeout)).contenders;
   return found.filter(({ token }) => token < below);
 }
 
-async function search(kv: LineCalls, prefix: string, below: Revision): Promise<Entry[] | undefined> {
+async function search(kv: WaitQueueCalls, prefix: string, below: Revision): Promise<Entry[] | undefined> {
   const found: Entry[] = [];
   const readIfOlder = (part: string): Step => ({
     transaction: {
@@ -75,7 +75,7 @@ async function search(kv: LineCalls, prefix: string, below: Revision): Promise<E
   /** Returns the parts of `stem` that must be split further. */
   const split = async (stem: string): Promise<string[]> => {
     const parts = hexDigits.map((digit) => stem + digit);
-    const { results } = await kv.txn({ success: [...parts.map(readIfOlder), { get: stem }] }, seenThrough);
+    const { results } = await kv.txn({ success: [...parts.map(readIfOlder), { get: stem }] }, noTimeout);
     const exact = results.at(-1)?.entry;
     if (exact !== undefined) found.push(exact);
     return parts.filter((_, at) => {

@@ -4,15 +4,15 @@
 import { KvorumError } from '../../base/errors.js';
 import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Kvorum } from '../kvorum.js';
+import type { Kvorum } from '../api.js';
 import type { Holders } from '../leases/holders.js';
 import type { BytesLike, WatchPosition } from '../options.js';
-import { Patience } from '../patience.js';
+import { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
-import { contendersOf, lookAt, type Contender } from './line.js';
+import { contendersOf, readWaitQueue, type Contender } from './wait-queue.js';
 import type { Locks } from './locks.js';
-import { seenThrough } from './see-through.js';
+import { noTimeout } from './retry-txn.js';
 import type { Leader, LeadFunction } from './types.js';
 
 /** The validated options of `lead`. */
@@ -32,7 +32,7 @@ export async function lead<T>(
 ): Promise<T> {
   const { name, ttlMs, signal } = candidacy;
   const value = bytesOf(candidacy.value);
-  const wish = {
+  const request = {
     name,
     ttlMs,
     lease: undefined,
@@ -44,7 +44,7 @@ export async function lead<T>(
   const aborted = (cause: unknown): KvorumError =>
     new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause });
   for (let isAgain = false; ; isAgain = true) {
-    const term = await locks.stand(wish, isAgain);
+    const term = await locks.acquire(request, isAgain);
     // An abort only signals the function to stop. The key stays, and its lease is renewed, until it has
     // returned.
     const stop = { cancel: (cause: unknown): void => term.lose(aborted(cause)) };
@@ -81,7 +81,7 @@ interface Observer {
 
 /** Yields the current leader and each later one, or `undefined` while there is none. */
 export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, void, undefined> {
-  const returned = new Patience();
+  const returned = new WaitScope();
   const generator = changesOfLeader(observer, returned);
   const finish = generator.return.bind(generator);
   // A generator queues `return` behind a pending `next`, which would wait for the next leader.
@@ -94,12 +94,12 @@ export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, 
 
 async function* changesOfLeader(
   observer: Observer,
-  patience: Patience,
+  scope: WaitScope,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   /** The token of the last reported leader; 0 for none. */
   let token: number | undefined;
   try {
-    for await (const [first] of statesOf(observer, patience)) {
+    for await (const [first] of statesOf(observer, scope)) {
       if ((first?.token ?? 0) === token) continue;
       token = first?.token ?? 0;
       yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
@@ -111,7 +111,7 @@ async function* changesOfLeader(
 }
 
 /** The candidates after each change, from a watch, or by polling while the watch stalls. */
-async function* statesOf(observer: Observer, patience: Patience): AsyncGenerator<readonly Contender[]> {
+async function* statesOf(observer: Observer, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
   const { kv, engine, name, signal } = observer;
   const candidates = new Candidates(`${name}/`);
   for (;;) {
@@ -119,7 +119,7 @@ async function* statesOf(observer: Observer, patience: Patience): AsyncGenerator
     const watch = kv.watch({ prefix, signal, ...(position ? { startAfter: position } : { current: true }) });
     try {
       for (;;) {
-        const batch = await patience.race(nextOrStall(engine, watch));
+        const batch = await scope.race(nextOrStall(engine, watch));
         if (batch === undefined) return;
         if (batch === 'stalled') break;
         if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
@@ -130,7 +130,7 @@ async function* statesOf(observer: Observer, patience: Patience): AsyncGenerator
     } finally {
       watch.close();
     }
-    yield* poll(observer, candidates, patience);
+    yield* poll(observer, candidates, scope);
   }
 }
 
@@ -138,14 +138,14 @@ async function* statesOf(observer: Observer, patience: Patience): AsyncGenerator
 async function* poll(
   { kv, signal }: Observer,
   candidates: Candidates,
-  patience: Patience,
+  scope: WaitScope,
 ): AsyncGenerator<readonly Contender[]> {
-  const options = { ...seenThrough, signal };
+  const options = { ...noTimeout, signal };
   const { prefix } = candidates;
   try {
     let revision: number | undefined;
     while (candidates.position !== undefined) {
-      const page = await patience.race(kv.changesSince(candidates.position, { prefix, ...options }));
+      const page = await scope.race(kv.changesSince(candidates.position, { prefix, ...options }));
       for (const event of page.events) {
         if (revision !== undefined && event.revision > revision) yield candidates.inOrder();
         candidates.apply(event);
@@ -159,7 +159,7 @@ async function* poll(
   } catch (error) {
     if (!KvorumError.is(error, 'COMPACTED')) throw error;
   }
-  const { contenders, revision } = await patience.race(lookAt(kv, prefix, options));
+  const { contenders, revision } = await scope.race(readWaitQueue(kv, prefix, options));
   candidates.clear();
   for (const { entry } of contenders) candidates.apply({ keyText: entry.keyText, entry });
   candidates.position = { revision };

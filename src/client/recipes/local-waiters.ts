@@ -2,8 +2,8 @@
 // cannot be next, so it sleeps without a watch or a request until they have acquired the lock or given up.
 
 import type { Revision } from '../../kv/commands.js';
-import type { Patience } from '../patience.js';
-import { checkMode, conflicts, placesOf, type Mode } from './modes.js';
+import type { WaitScope } from '../wait-scope.js';
+import { checkMode, conflicts, permitsOf, type Mode } from './modes.js';
 
 export interface LocalWaiter {
   readonly token: Revision;
@@ -35,8 +35,8 @@ export class LocalWaiters {
     return true;
   }
 
-  sleep(waiter: LocalWaiter, patience: Patience): Promise<void> {
-    return patience.race(new Promise((resolve) => (waiter.wake = resolve)));
+  sleep(waiter: LocalWaiter, scope: WaitScope): Promise<void> {
+    return scope.race(new Promise((resolve) => (waiter.wake = resolve)));
   }
 
   /** The waiter has acquired the lock or given up. */
@@ -54,7 +54,7 @@ export class LocalWaiters {
     const [first] = this.#waiters;
     if (first === undefined) return;
     for (const [at, waiter] of this.#waiters.entries()) {
-      if (at >= placesOf(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
+      if (at >= permitsOf(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
       yield waiter;
     }
   }

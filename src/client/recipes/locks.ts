@@ -6,20 +6,20 @@ import type { Revision } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { enclosingLocks, type HeldLock } from '../leases/holders.js';
 import type { OpenLease } from '../leases/open-lease.js';
-import { isLate } from '../leases/timed-keys.js';
+import { isTransient } from '../leases/ttl-keys.js';
 import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
-import { Patience } from '../patience.js';
-import { Line, type Contender, type LineCalls, type Place } from './line.js';
+import { WaitScope } from '../wait-scope.js';
+import { WaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
 import { LocalWaiters } from './local-waiters.js';
-import { placesOf, type LockMode, type Mode } from './modes.js';
+import { permitsOf, type LockMode, type Mode } from './modes.js';
 import { OpenLock } from './open-lock.js';
-import { Turns } from './turns.js';
+import { LocalMutex } from './local-mutex.js';
 import type { Lock } from './types.js';
 import { Waiter } from './waiter.js';
 
 /** The validated options of a lock call. */
-export interface LockWish {
+export interface LockRequest {
   readonly name: string;
   readonly ttlMs: number;
   readonly lease: LeaseState | undefined;
@@ -30,13 +30,13 @@ export interface LockWish {
 }
 
 /** A lock or a candidacy, with the value of its key. */
-export interface Contention extends Omit<LockWish, 'mode'> {
+export interface Contention extends Omit<LockRequest, 'mode'> {
   readonly mode: Mode;
   readonly value: string | Uint8Array;
 }
 
 export interface LocksCalls {
-  readonly kv: LineCalls;
+  readonly kv: WaitQueueCalls;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** Starts granting a lease and returns it immediately. */
@@ -52,7 +52,7 @@ const sampleExtra = 3;
 export class Locks {
   readonly #engine: ClientEngine;
   readonly #calls: LocksCalls;
-  readonly #turns = new Turns();
+  readonly #mutex = new LocalMutex();
   /** By lock name, while a call waits. */
   readonly #local = new Map<string, LocalWaiters>();
   /** By their keys: attempts that were given up and are still entering. Each has a write under way. */
@@ -65,13 +65,13 @@ export class Locks {
     this.#calls = calls;
   }
 
-  async take(wish: LockWish): Promise<OpenLock> {
-    return this.stand({ ...wish, value: wish.mode });
+  async take(request: LockRequest): Promise<OpenLock> {
+    return this.acquire({ ...request, value: request.mode });
   }
 
-  async takeIfFree(wish: LockWish): Promise<Lock | undefined> {
+  async takeIfFree(request: LockRequest): Promise<Lock | undefined> {
     try {
-      return await this.take({ ...wish, waitMs: 0 });
+      return await this.take({ ...request, waitMs: 0 });
     } catch (error) {
       // A write without a response also fails with TIMEOUT, but names its own operation.
       if (KvorumError.is(error, 'TIMEOUT') && error.details['operation'] === 'lock') return undefined;
@@ -85,118 +85,118 @@ export class Locks {
     if (lock?.token === token) lock.lose(error);
   }
 
-  /** `isAgain`: the caller has contended before, so it keeps retrying through an outage. */
-  async stand(wish: Contention, isAgain = false): Promise<OpenLock> {
-    const { name, waitMs, signal } = wish;
-    const patience = new Patience();
+  /** `isRetry`: the caller has contended before, so it keeps retrying through an outage. */
+  async acquire(request: Contention, isRetry = false): Promise<OpenLock> {
+    const { name, waitMs, signal } = request;
+    const scope = new WaitScope();
     try {
-      patience.endWith(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
+      scope.endWith(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
       if (waitMs !== undefined && waitMs > 0) {
-        patience.endAfter(this.#engine, waitMs, () =>
+        scope.endAfter(this.#engine, waitMs, () =>
           heldError(name, `others held it for ${waitMs} ms`, { waitMs }),
         );
       }
-      if (patience.end !== undefined) throw patience.end;
-      if (wish.lease !== undefined) return await this.#standWith(wish.lease, wish, patience);
-      let hasStood = isAgain;
+      if (scope.end !== undefined) throw scope.end;
+      if (request.lease !== undefined) return await this.#acquireWith(request.lease, request, scope);
+      let hasQueued = isRetry;
       for (;;) {
         // The lease grant and the contender's key are pipelined.
-        const lease = this.#calls.begin(wish.ttlMs);
+        const lease = this.#calls.begin(request.ttlMs);
         try {
-          return await this.#standWith(lease, wish, patience, lease);
+          return await this.#acquireWith(lease, request, scope, lease);
         } catch (error) {
           // Evaluate these before the lease is revoked.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
-          const isOver = patience.end !== undefined || isClosed(lease);
+          const isOver = scope.end !== undefined || isClosed(lease);
           const ended = lease[Symbol.asyncDispose]();
           if (lease.isGranted) await ended;
           if (isOver) throw error;
-          const refusal = await patience.race(lease.refusal);
-          if (!triesAgain(refusal, isLost, hasStood)) throw refusal ?? error;
-          hasStood ||= refusal === undefined && waitMs !== 0;
+          const grantError = await scope.race(lease.grantError);
+          if (!shouldRetry(grantError, isLost, hasQueued)) throw grantError ?? error;
+          hasQueued ||= grantError === undefined && waitMs !== 0;
         }
       }
     } finally {
-      patience.close();
+      scope.close();
     }
   }
 
-  async #standWith(
+  async #acquireWith(
     lease: LeaseState,
-    wish: Contention,
-    waiting: Patience,
+    request: Contention,
+    waiting: WaitScope,
     own?: OpenLease,
   ): Promise<OpenLock> {
-    const { name, waitMs } = wish;
-    const line = new Line(this.#calls.kv, name, lease, own?.refusal);
-    const patience = new Patience();
+    const { name, waitMs } = request;
+    const waitQueue = new WaitQueue(this.#calls.kv, name, lease, own?.grantError);
+    const scope = new WaitScope();
     const lost = (cause: unknown): KvorumError => {
       if (KvorumError.is(cause)) return cause;
       return new KvorumError('LEASE_NOT_FOUND', `lease ${lease.id} has ended`, { cause });
     };
     try {
-      patience.endWith(lease.signal, lost);
-      if (waitMs === 0 && this.#turns.isTaken(line.key) && lease.isAlive) {
+      scope.endWith(lease.signal, lost);
+      if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
         throw heldError(name, 'another task with the same lease came first', { waitMs });
       }
       // During an outage the grant of the lock's own lease fails. A caller's lease may outlive the outage, so
       // the call needs a timeout.
       if (waitMs === 0 && own === undefined) {
         const { timeoutMs } = this.#calls;
-        patience.endAfter(this.#engine, timeoutMs, () => unansweredError(name, timeoutMs));
+        scope.endAfter(this.#engine, timeoutMs, () => noResponseError(name, timeoutMs));
       }
-      const awaited = this.#inLine(line, wish, patience);
-      const token = await waiting.race(awaited, () => patience.stop(waiting.end ?? lost(undefined)));
-      const left = (): void => this.#turns.leave(line.key);
-      const ended = (): void => void this.#held.delete(line.key);
-      const lock = new OpenLock(this.#engine, line, { name, token, lease, own, left, ended });
-      if (lock.isHeld) this.#held.set(line.key, lock);
+      const awaited = this.#acquireSerialized(waitQueue, request, scope);
+      const token = await waiting.race(awaited, () => scope.stop(waiting.end ?? lost(undefined)));
+      const left = (): void => this.#mutex.leave(waitQueue.key);
+      const ended = (): void => void this.#held.delete(waitQueue.key);
+      const lock = new OpenLock(this.#engine, waitQueue, { name, token, lease, own, left, ended });
+      if (lock.isHeld) this.#held.set(waitQueue.key, lock);
       return lock;
     } finally {
-      patience.close();
+      scope.close();
     }
   }
 
   /** Tasks that share a lease share one key, so a local mutex serializes them. */
-  async #inLine(line: Line, wish: Contention, patience: Patience): Promise<Revision> {
-    const { key } = line;
-    if (this.#turns.isTaken(key)) warnIfNested(wish.name);
-    await this.#turns.take(key, patience);
+  async #acquireSerialized(waitQueue: WaitQueue, request: Contention, scope: WaitScope): Promise<Revision> {
+    const { key } = waitQueue;
+    if (this.#mutex.isTaken(key)) warnIfNested(request.name);
+    await this.#mutex.take(key, scope);
     try {
       // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
       // lock.
       const abandoned = this.#abandoned.get(key);
-      if (abandoned !== undefined) await patience.race(abandoned);
-      return await this.#enterAndWait(line, wish, patience);
+      if (abandoned !== undefined) await scope.race(abandoned);
+      return await this.#enterAndWait(waitQueue, request, scope);
     } catch (error) {
       const forget = (): void => void this.#abandoned.delete(key);
-      if (line.entering !== undefined) this.#abandoned.set(key, line.entering.then(forget, forget));
-      this.#turns.leave(key);
+      if (waitQueue.entering !== undefined) this.#abandoned.set(key, waitQueue.entering.then(forget, forget));
+      this.#mutex.leave(key);
       throw error;
     }
   }
 
-  async #enterAndWait(line: Line, wish: Contention, patience: Patience): Promise<Revision> {
-    const { name, mode, value, waitMs } = wish;
+  async #enterAndWait(waitQueue: WaitQueue, request: Contention, scope: WaitScope): Promise<Revision> {
+    const { name, mode, value, waitMs } = request;
     const local = this.#local.get(name) ?? new LocalWaiters(name);
     const onBlocked = ({ token }: Contender): void => {
       if (waitMs === 0) throw heldError(name, `it is held under token ${token}`, { waitMs, token });
       warnIfNested(name);
     };
-    const awaitTurn = async (place: Place): Promise<void> => {
-      const [{ kv }, { key }] = [this.#calls, line];
+    const awaitLock = async (position: QueuePosition): Promise<void> => {
+      const [{ kv }, { key }] = [this.#calls, waitQueue];
       const waiter = new Waiter(
-        { kv, engine: this.#engine, name, key, mode, local, patience, onBlocked },
-        place,
+        { kv, engine: this.#engine, name, key, mode, local, patience: scope, onBlocked },
+        position,
       );
-      const isLong = place.sample?.isComplete === false && mode !== 'shared';
+      const isLong = position.sample?.isComplete === false && mode !== 'shared';
       if (waitMs === 0) return waiter.wait(isLong);
-      const own = { token: place.token, mode };
+      const own = { token: position.token, mode };
       try {
         const sleeps = local.add(own);
         if (sleeps) {
           warnIfNested(name);
-          await local.sleep(own, patience);
+          await local.sleep(own, scope);
         }
         await waiter.wait(sleeps || isLong);
       } finally {
@@ -205,12 +205,12 @@ export class Locks {
     };
     // It will sleep while earlier calls of this client wait, and anything it read now would be outdated by
     // then.
-    const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= placesOf(mode);
-    const sampleSize = isBehind ? 0 : placesOf(mode) + sampleExtra;
+    const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= permitsOf(mode);
+    const sampleSize = isBehind ? 0 : permitsOf(mode) + sampleExtra;
     this.#local.set(name, local);
     local.calls++;
     try {
-      return await line.wait({ value, sampleSize, awaitTurn }, patience);
+      return await waitQueue.wait({ value, sampleSize, awaitLock }, scope);
     } finally {
       if (--local.calls === 0) this.#local.delete(name);
     }
@@ -229,7 +229,7 @@ function warnIfNested(name: string): void {
   );
 }
 
-function unansweredError(name: string, timeoutMs: number): KvorumError {
+function noResponseError(name: string, timeoutMs: number): KvorumError {
   return new KvorumError(
     'UNAVAILABLE',
     `lock ${name}: the cluster did not respond within ${timeoutMs} ms; check that a majority of the nodes is running`,
@@ -248,11 +248,11 @@ function heldError(name: string, reason: string, details: { waitMs: number; toke
 
 /**
  * Whether to rejoin the wait queue with a new lease: the lease was lost, its id was taken, or the cluster is
- * unavailable and the caller has queued before. `refusal` is the error of the grant.
+ * unavailable and the caller has queued before. `grantError` is the error of the grant.
  */
-function triesAgain(refusal: KvorumError | undefined, isLost: boolean, hasStood: boolean): boolean {
-  if (refusal === undefined) return isLost;
-  return refusal.code === 'CONFLICT' || (hasStood && isLate(refusal));
+function shouldRetry(grantError: KvorumError | undefined, isLost: boolean, hasQueued: boolean): boolean {
+  if (grantError === undefined) return isLost;
+  return grantError.code === 'CONFLICT' || (hasQueued && isTransient(grantError));
 }
 
 function isClosed({ end }: OpenLease): boolean {

@@ -1,7 +1,7 @@
 // Lock modes: which earlier contenders keep a waiter from the lock.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Contender } from './line.js';
+import type { Contender } from './wait-queue.js';
 
 /** Who may hold a lock at the same time. It is the value of the contender's key. */
 export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
@@ -10,7 +10,7 @@ export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
 export type Mode = LockMode | 'candidate';
 
 /** A waiter is blocked while at least this many earlier contenders conflict with it. */
-export function placesOf(mode: Mode): number {
+export function permitsOf(mode: Mode): number {
   return mode.startsWith('places') ? Number(mode.slice('places '.length)) : 1;
 }
 
@@ -37,7 +37,8 @@ export function conflicting(
 export function checkMode(name: string, mode: Mode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;
-  const words = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
-  const message = `lock ${name}: it is used with ${words(other)}, but was requested with ${words(mode)}; all callers must use the same number of places`;
+  const describeMode = (one: string): string =>
+    one.startsWith('places') ? one.replace('places', 'places:') : one;
+  const message = `lock ${name}: it is used with ${describeMode(other)}, but was requested with ${describeMode(mode)}; all callers must use the same number of places`;
   throw new KvorumError('INVALID_ARGUMENT', message);
 }

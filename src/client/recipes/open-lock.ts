@@ -6,8 +6,8 @@ import { listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
-import { Patience } from '../patience.js';
-import type { Line } from './line.js';
+import { WaitScope } from '../wait-scope.js';
+import type { WaitQueue } from './wait-queue.js';
 import type { Lock } from './types.js';
 import { showFields } from '../printable.js';
 
@@ -20,14 +20,14 @@ export class OpenLock implements Lock {
   readonly token: Revision;
   readonly lease: LeaseState;
   readonly #engine: ClientEngine;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   /** The lease, when it is for this lock alone. */
   readonly #own: OpenLease | undefined;
   /** Lets the next task with this lease proceed. */
   readonly #left: () => void;
   /** Called when the lock is no longer held. */
   readonly #ended: () => void;
-  readonly #lost = { cancel: (cause: unknown): void => this.#over(cause) };
+  readonly #lost = { cancel: (cause: unknown): void => this.#finish(cause) };
   /** Why it is not held any more. */
   #end: unknown;
   /** Created on first access to `signal`. */
@@ -38,7 +38,7 @@ export class OpenLock implements Lock {
 
   constructor(
     engine: ClientEngine,
-    line: Line,
+    waitQueue: WaitQueue,
     held: {
       readonly name: string;
       readonly token: Revision;
@@ -49,7 +49,7 @@ export class OpenLock implements Lock {
     },
   ) {
     this.#engine = engine;
-    this.#line = line;
+    this.#waitQueue = waitQueue;
     this.name = held.name;
     this.token = held.token;
     this.lease = held.lease;
@@ -57,11 +57,11 @@ export class OpenLock implements Lock {
     this.#left = held.left;
     this.#ended = held.ended;
     listenTo(this.lease.signal, this.#lost);
-    if (this.lease.signal.aborted) this.#over(this.lease.signal.reason);
+    if (this.lease.signal.aborted) this.#finish(this.lease.signal.reason);
   }
 
   get key(): string {
-    return this.#line.key;
+    return this.#waitQueue.key;
   }
 
   get isHeld(): boolean {
@@ -80,21 +80,21 @@ export class OpenLock implements Lock {
     const isFirst = this.#release === undefined;
     // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
     // reason.
-    if (this.isHeld) this.#over(released);
+    if (this.isHeld) this.#finish(released);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#release ??= this.#deleteKey(time);
     if (isFirst) this.#release.then(this.#left, this.#left);
-    const patience = new Patience();
+    const scope = new WaitScope();
     const { timeoutMs = defaultReleaseMs, signal } = options;
     try {
       const message = `release of lock ${this.name}`;
-      patience.endWith(signal, (cause) => unknownYet('ABORTED', `${message} was aborted`, cause));
-      patience.endAfter(this.#engine, timeoutMs, () =>
-        unknownYet('TIMEOUT', `${message}: no answer in time`),
+      scope.endWith(signal, (cause) => releasePendingError('ABORTED', `${message} was aborted`, cause));
+      scope.endAfter(this.#engine, timeoutMs, () =>
+        releasePendingError('TIMEOUT', `${message}: no answer in time`),
       );
-      await patience.race(this.#release);
+      await scope.race(this.#release);
     } finally {
-      patience.close();
+      scope.close();
     }
   }
 
@@ -116,18 +116,18 @@ export class OpenLock implements Lock {
    */
   lose(cause: KvorumError): void {
     // `isHeld` checks the clock first, so an expired lease takes precedence as the reason.
-    if (this.isHeld) this.#over(cause);
+    if (this.isHeld) this.#finish(cause);
   }
 
   async #deleteKey(options: CallOptions): Promise<void> {
     const [began, remainingMs] = [this.#engine.moment(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
-    const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#line.leave(this.token));
+    const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
     // If the release outlasted the lease, the key may have expired after the holder was done.
     this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;
   }
 
-  #over(cause: unknown): void {
+  #finish(cause: unknown): void {
     if (this.#end !== undefined) return;
     this.#end = cause;
     this.#ended();
@@ -150,7 +150,7 @@ export class OpenLock implements Lock {
   }
 }
 
-function unknownYet(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
+function releasePendingError(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
   return new KvorumError(code, `${message}; the release continues in the background`, {
     outcome: 'unknown',
     cause,

@@ -5,11 +5,11 @@ import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Guard } from '../../kv/commands.js';
 import { timeoutMsMax } from '../../wire/limits.js';
-import { tryToListen } from '../abort-signals.js';
+import { checkListenable } from '../abort-signals.js';
 import * as check from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { defaultCallTimeoutMs } from '../engine/limits.js';
-import type { Kvorum } from '../kvorum.js';
+import type { Kvorum } from '../api.js';
 import type { Leases } from '../leases/leases.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type {
@@ -23,14 +23,14 @@ import type {
 } from '../options.js';
 import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
-import { guardError } from './line.js';
-import { Locks, type LockWish } from './locks.js';
-import { patienceOf, type Patience } from '../patience.js';
+import { guardError } from './wait-queue.js';
+import { Locks, type LockRequest } from './locks.js';
+import { waitScopeOf, type WaitScope } from '../wait-scope.js';
 import { Dispatcher } from './queue/dispatcher.js';
 import { QueueKeys } from './queue/keys.js';
 import { OpenQueue } from './queue/queue.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
-import { candidacyOf, defaultTtlMs, lockWishOf } from './wishes.js';
+import { candidacyOf, defaultTtlMs, lockRequestOf } from './options.js';
 
 const decoder = new TextDecoder();
 
@@ -49,21 +49,25 @@ export class Recipes {
     this.#engine = engine;
     this.#leases = leases;
     this.#timeoutMs = timeoutMs;
-    this.#locks = new Locks(engine, { kv, timeoutMs, begin: (ttlMs) => leases.begin(ttlMs, timeOf(ttlMs)) });
+    this.#locks = new Locks(engine, {
+      kv,
+      timeoutMs,
+      begin: (ttlMs) => leases.begin(ttlMs, grantOptionsOf(ttlMs)),
+    });
   }
 
   async lock(name: string, options: LockOptions): Promise<Lock> {
-    return this.#locks.take(this.#wishOf(name, check.optionsOf(options, 'lock')));
+    return this.#locks.take(this.#lockRequestOf(name, check.optionsOf(options, 'lock')));
   }
 
   async tryLock(name: string, options: TryLockOptions): Promise<Lock | undefined> {
-    return this.#locks.takeIfFree(this.#wishOf(name, check.optionsOf(options, 'tryLock')));
+    return this.#locks.takeIfFree(this.#lockRequestOf(name, check.optionsOf(options, 'tryLock')));
   }
 
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {
-    const wish = this.#wishOf(name, check.optionsOf(options, 'lock'));
+    const request = this.#lockRequestOf(name, check.optionsOf(options, 'lock'));
     check.functionOf(fn, 'withLock');
-    const lock = await this.#locks.take(wish);
+    const lock = await this.#locks.take(request);
     let result: T;
     try {
       if (!lock.isHeld) throw lock.loss;
@@ -86,29 +90,37 @@ export class Recipes {
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
     const signal = check.signalOf(check.optionsOf(options, 'leader').signal);
-    tryToListen(signal);
+    checkListenable(signal);
     return leaders({ kv: this.#kv, engine: this.#engine, name: check.lockNameOf(name), signal });
   }
 
   async barrier(name: string, options: BarrierOptions): Promise<void> {
     const given = check.optionsOf(options, 'barrier');
-    const [place, parties] = [check.lockNameOf(name), check.partiesOf(given.parties)];
+    const [barrierName, parties] = [check.lockNameOf(name), check.partiesOf(given.parties)];
     const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.ttlOf(given.ttlMs);
-    const patience = this.#patienceOf(`barrier ${name}`, given);
+    const scope = this.#waitScopeOf(`barrier ${name}`, given);
     try {
-      if (patience.end !== undefined) throw patience.end;
+      if (scope.end !== undefined) throw scope.end;
       const granting = this.#grant(ttlMs);
       const revokeLate = (): void =>
         void granting.then(
           (late) => late[Symbol.asyncDispose](),
           () => undefined,
         );
-      await using lease = await patience.race(granting, revokeLate);
-      patience.endWith(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
+      await using lease = await scope.race(granting, revokeLate);
+      scope.endWith(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
       const once = given.waitMs === 0;
-      await awaitParties({ kv: this.#kv, engine: this.#engine, name: place, parties, once, lease, patience });
+      await awaitParties({
+        kv: this.#kv,
+        engine: this.#engine,
+        name: barrierName,
+        parties,
+        once,
+        lease,
+        patience: scope,
+      });
     } finally {
-      patience.close();
+      scope.close();
     }
   }
 
@@ -120,7 +132,7 @@ export class Recipes {
       kv: this.#kv,
       keys,
       dispatcher: () => this.#dispatcherOf(keys, ttlMs),
-      patience: (wait: TakeOptions) => this.#patienceOf(`queue ${name}`, check.optionsOf(wait, 'take')),
+      scope: (wait: TakeOptions) => this.#waitScopeOf(`queue ${name}`, check.optionsOf(wait, 'take')),
     };
     return new OpenQueue(calls, name);
   }
@@ -132,20 +144,20 @@ export class Recipes {
     return guardError(this.#kv, key, error);
   }
 
-  #wishOf(name: string, options: LockOptions): LockWish {
-    const wish = lockWishOf(name, options);
+  #lockRequestOf(name: string, options: LockOptions): LockRequest {
+    const request = lockRequestOf(name, options);
     // Tasks that share a lease share one key, and can be serialized only within one client.
-    if (wish.lease === undefined || this.#leases.owns(wish.lease)) return wish;
+    if (request.lease === undefined || this.#leases.owns(request.lease)) return request;
     throw check.invalid('lease must come from kv.lease of this client, not from another client');
   }
 
-  #patienceOf(what: string, { waitMs, signal }: TakeOptions): Patience {
+  #waitScopeOf(what: string, { waitMs, signal }: TakeOptions): WaitScope {
     const limits = {
       waitMs: check.waitOf(waitMs),
       timeoutMs: this.#timeoutMs,
       signal: check.signalOf(signal),
     };
-    return patienceOf(this.#engine, what, limits);
+    return waitScopeOf(this.#engine, what, limits);
   }
 
   #dispatcherOf(keys: QueueKeys, ttlMs: number): Dispatcher {
@@ -164,11 +176,11 @@ export class Recipes {
   }
 
   #grant(ttlMs: number): Promise<OpenLease> {
-    return this.#leases.grant(ttlMs, timeOf(ttlMs));
+    return this.#leases.grant(ttlMs, grantOptionsOf(ttlMs));
   }
 }
 
 /** The timeout for granting a lease. */
-function timeOf(ttlMs: number): { timeoutMs: number } {
+function grantOptionsOf(ttlMs: number): { timeoutMs: number } {
   return { timeoutMs: Math.min(Math.max(ttlMs, defaultCallTimeoutMs), timeoutMsMax) };
 }

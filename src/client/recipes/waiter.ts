@@ -1,30 +1,30 @@
 // One contender's wait for the lock. It follows only the nearest contenders that block it: one for a lock,
-// `places` for a semaphore. It cannot acquire before one of those has left, so no other release wakes it.
+// `permits` for a semaphore. It cannot acquire before one of those has left, so no other release wakes it.
 //
 // Invariant: every existing contender that conflicts with this one and has a token in `floor` .. `token - 1`
 // is in `blockers`. Earlier contenders only ever leave, so the invariant survives any delay. The waiter
-// acquires when nothing is left below the floor, fewer than `places` blockers remain, and its own key exists.
+// acquires when nothing is left below the floor, fewer than `permits` blockers remain, and its own key exists.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Patience } from '../patience.js';
+import type { WaitScope } from '../wait-scope.js';
 import type { Step, TransactionOutcome } from '../transactions/types.js';
 import { nextOrStall } from '../watch/stalls.js';
 import { arrivedBetween, olderThan } from './earlier-contenders.js';
-import type { Contender, LineCalls, Place } from './line.js';
+import type { Contender, WaitQueueCalls, QueuePosition } from './wait-queue.js';
 import type { LocalWaiters } from './local-waiters.js';
-import { conflicting, placesOf, type Mode } from './modes.js';
-import { seenThrough } from './see-through.js';
+import { conflicting, permitsOf, type Mode } from './modes.js';
+import { noTimeout } from './retry-txn.js';
 
 export interface WaiterOptions {
-  readonly kv: LineCalls;
+  readonly kv: WaitQueueCalls;
   readonly engine: ClientEngine;
   readonly name: string;
   readonly key: string;
   readonly mode: Mode;
   readonly local: LocalWaiters;
-  readonly patience: Patience;
+  readonly patience: WaitScope;
   /** Called before each wait for a blocker. What it throws ends the attempt. */
   onBlocked(blocker: Contender): void;
 }
@@ -41,18 +41,18 @@ export class Waiter {
   readonly #options: WaiterOptions;
   readonly #prefix: string;
   readonly #token: Revision;
-  readonly #places: number;
+  readonly #permits: number;
   /** Oldest first. Some may have left. */
   #blockers: readonly Contender[] = [];
   #floor: Revision;
   /** The revision at which the blockers and the waiter's own key all existed; `undefined`: must be checked. */
   #confirmedAt: Revision | undefined;
 
-  constructor(options: WaiterOptions, { token, sample }: Place) {
+  constructor(options: WaiterOptions, { token, sample }: QueuePosition) {
     this.#options = options;
     this.#prefix = `${options.name}/`;
     this.#token = token;
-    this.#places = placesOf(options.mode);
+    this.#permits = permitsOf(options.mode);
     this.#floor = token;
     if (sample === undefined) return;
     const earlier = sample.contenders.filter((contender) => contender.token < token);
@@ -63,19 +63,19 @@ export class Waiter {
 
   /** Resolves when the lock is acquired. `expectsBlockers` saves the request that would show there are some. */
   async wait(expectsBlockers: boolean): Promise<void> {
-    const { patience, local, mode, onBlocked } = this.#options;
+    const { patience: scope, local, mode, onBlocked } = this.#options;
     let hasOlder = expectsBlockers;
     let mayUseHistory = true;
     // It may have slept since it entered, and a watch from an old revision makes the node read history.
     if (expectsBlockers) this.#confirmedAt = undefined;
     for (;;) {
       if (hasOlder && !this.#isComplete) {
-        await patience.race(this.#lowerFloor(mayUseHistory));
+        await scope.race(this.#lowerFloor(mayUseHistory));
         mayUseHistory = false;
       }
-      hasOlder = this.#confirmedAt === undefined && (await patience.race(this.#confirm()));
-      const nearest = this.#blockers.slice(-this.#places);
-      if (nearest[0] !== undefined && nearest.length === this.#places) {
+      hasOlder = this.#confirmedAt === undefined && (await scope.race(this.#confirm()));
+      const nearest = this.#blockers.slice(-this.#permits);
+      if (nearest[0] !== undefined && nearest.length === this.#permits) {
         onBlocked(nearest[0]);
         await this.#waitForRelease(nearest, this.#confirmedAt ?? this.#token);
         [this.#confirmedAt, mayUseHistory] = [undefined, true];
@@ -97,14 +97,14 @@ export class Waiter {
   /** Finds further blockers below the floor. */
   async #lowerFloor(mayUseHistory: boolean): Promise<void> {
     const { kv, local } = this.#options;
-    const changesMax = 16 * this.#places + 32;
+    const changesMax = 16 * this.#permits + 32;
     this.#confirmedAt = undefined;
-    for (let size = 2 * this.#places + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
+    for (let size = 2 * this.#permits + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
       const window = { from: Math.max(this.#floor - size, local.clearBelow, 1), below: this.#floor };
       const arrived = await arrivedBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
       this.#prepend(arrived, window.from === 1 ? 0 : window.from);
-      if (this.#isComplete || this.#blockers.length >= this.#places) return;
+      if (this.#isComplete || this.#blockers.length >= this.#permits) return;
     }
     this.#prepend(await olderThan(kv, this.#prefix, this.#floor), 0);
   }
@@ -113,8 +113,8 @@ export class Waiter {
   #prepend(contenders: readonly Contender[], floor: Revision): void {
     const { name, mode } = this.#options;
     const all = [...conflicting(name, mode, contenders), ...this.#blockers];
-    this.#blockers = all.slice(-this.#places);
-    this.#floor = all.length > this.#places ? (this.#blockers[0]?.token ?? floor) : floor;
+    this.#blockers = all.slice(-this.#permits);
+    this.#floor = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
   }
 
   /**
@@ -122,7 +122,7 @@ export class Waiter {
    * whether any key is below the floor, and returns true if one may be.
    */
   async #confirm(): Promise<boolean> {
-    const asksBelow = !this.#isComplete && this.#blockers.length < this.#places;
+    const asksBelow = !this.#isComplete && this.#blockers.length < this.#permits;
     try {
       const below = await this.#read(asksBelow ? [this.#nothingBelowFloor()] : []);
       if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floor = 0;
@@ -133,12 +133,12 @@ export class Waiter {
     return asksBelow && !this.#isComplete;
   }
 
-  async #read(question: readonly Step[]): Promise<TransactionOutcome | undefined> {
+  async #read(extraSteps: readonly Step[]): Promise<TransactionOutcome | undefined> {
     const { kv, key } = this.#options;
     const gets = this.#blockers.map((blocker) => ({ get: blocker.key }));
     const { succeeded, results, revision } = await kv.txn(
-      { compare: [{ key, createRevision: this.#token }], success: [...gets, ...question] },
-      seenThrough,
+      { compare: [{ key, createRevision: this.#token }], success: [...gets, ...extraSteps] },
+      noTimeout,
     );
     if (!succeeded) {
       const message = `the key ${JSON.stringify(key)} was deleted while this client waited for the lock`;
@@ -159,7 +159,7 @@ export class Waiter {
 
   /** Returns when one of the blockers has left or may have. Without a working watch that is polling. */
   async #waitForRelease(blockers: readonly Contender[], revision: Revision): Promise<void> {
-    const { kv, engine, patience } = this.#options;
+    const { kv, engine, patience: scope } = this.#options;
     const keys = blockers.map(({ key }) => key);
     const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedCharactersMax;
     const ranges = fits ? keys.map((key) => ({ start: key, end: `${key}\0` })) : [{ prefix: this.#prefix }];
@@ -167,7 +167,7 @@ export class Waiter {
     const watch = kv.watch({ ranges, startAfter: revision, filter: 'deletes', readFrom: 'leader' });
     try {
       for (;;) {
-        const batch = await patience.race(nextOrStall(engine, watch));
+        const batch = await scope.race(nextOrStall(engine, watch));
         if (batch === undefined || batch === 'stalled' || batch.kind === 'resync') return;
         const deleted = new Set(batch.events.map(({ keyText }) => keyText));
         this.#blockers = this.#blockers.filter(({ key }) => !deleted.has(key));

@@ -11,16 +11,16 @@ import type {
   Revision,
   TransactionOperation,
 } from '../../kv/commands.js';
-import type { GetAnswer, RangeAnswer, TransactionAnswer } from '../../wire/clients/answers.js';
+import type { GetResponse, RangeResponse, TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
-import { shownKey } from '../call-errors.js';
+import { formatKey } from '../call-errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import { transactionTooLarge } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
-import type { Patience } from '../patience.js';
-import { askRevisions, namedKeysMax, revisionOf } from './changed-keys.js';
+import type { WaitScope } from '../wait-scope.js';
+import { revisionReadSteps, namedKeysMax, revisionOf } from './changed-keys.js';
 import { rangeStepOf } from './operations.js';
 import { expiryOf, type Expiry } from './ttl-steps.js';
 import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
@@ -28,9 +28,9 @@ import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } fro
 /** The requests of a transaction. `timeoutMs` is the time that it has left. */
 export interface TransactCalls {
   /** `revision` 0 reads the newest revision. */
-  get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetAnswer>;
-  range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeAnswer>;
-  commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionAnswer>;
+  get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
+  range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeResponse>;
+  commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionResponse>;
 }
 
 type PageQuery = Omit<RangeOperation, 'kind'>;
@@ -40,7 +40,7 @@ interface Call {
   readonly engine: ClientEngine;
   readonly calls: TransactCalls;
   /** Ends with the signal, the deadline or the client. */
-  readonly patience: Patience;
+  readonly patience: WaitScope;
   readonly deadlineMs: number;
   timedOut(): KvorumError;
 }
@@ -82,7 +82,7 @@ export class Attempt implements TransactionScope {
   /** The function threw during a read. That work may keep reading: nothing may be there to handle a rejection. */
   private hasLeftoverWork = false;
   /** The pinned revision was compacted, so it can no longer be read. */
-  private isOvertaken = false;
+  private isCompacted = false;
 
   constructor(call: Call) {
     this.call = call;
@@ -106,15 +106,15 @@ export class Attempt implements TransactionScope {
     } catch (error) {
       this.state = 'failed';
       this.hasLeftoverWork = this.isReading && this.call.patience.end === undefined;
-      if (isLast || !this.isOvertaken) throw error;
+      if (isLast || !this.isCompacted) throw error;
       return undefined;
     }
     this.state = this.isReading ? 'unawaited' : 'returned';
     // A read may have finished just now, with the write that depends on it a few promise callbacks away.
     await nextTick(this.call.engine);
     if (this.isUnawaited) throw unawaitedError();
-    this.state = this.isOvertaken ? 'failed' : 'finished';
-    return this.isOvertaken ? undefined : { result };
+    this.state = this.isCompacted ? 'failed' : 'finished';
+    return this.isCompacted ? undefined : { result };
   }
 
   get(key: BytesLike): Promise<Entry | undefined> {
@@ -143,7 +143,7 @@ export class Attempt implements TransactionScope {
       throw error;
     } finally {
       this.pendingReads--;
-      if (this.isExpired) this.call.patience.stop(isLate(failure) ? failure : this.call.timedOut());
+      if (this.isExpired) this.call.patience.stop(isTransient(failure) ? failure : this.call.timedOut());
     }
   }
 
@@ -152,12 +152,12 @@ export class Attempt implements TransactionScope {
   }
 
   private async getEntry(key: BytesLike): Promise<Entry | undefined> {
-    const place = check.keyOf(key);
-    const isWritten = this.written.has(place);
-    const value = this.written.get(place);
-    const record = await this.read(place);
+    const keyBytes = check.keyOf(key);
+    const isWritten = this.written.has(keyBytes);
+    const value = this.written.get(keyBytes);
+    const record = await this.read(keyBytes);
     if (!isWritten) return record === undefined ? undefined : new Entry(record);
-    return value === undefined ? undefined : pending(place, value, record);
+    return value === undefined ? undefined : pending(keyBytes, value, record);
   }
 
   private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
@@ -178,11 +178,11 @@ export class Attempt implements TransactionScope {
 
   put(key: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
     this.noteUse();
-    const place = check.keyOf(key);
+    const keyBytes = check.keyOf(key);
     const expiry = expiryOf(check.optionsOf(options, 'scopePut'));
-    this.written.set(place, check.valueOf(value));
-    if (expiry === undefined) this.expiries.delete(place);
-    else this.expiries.set(place, expiry);
+    this.written.set(keyBytes, check.valueOf(value));
+    if (expiry === undefined) this.expiries.delete(keyBytes);
+    else this.expiries.set(keyBytes, expiry);
   }
 
   delete(key: BytesLike): void {
@@ -206,26 +206,26 @@ export class Attempt implements TransactionScope {
     });
     const plain = { kind: 'transaction', compare, success, failure: [] } as const;
     const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
-    const asking = { ...plain, failure: askRevisions(candidates.map(([key]) => key)) };
+    const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Naming the keys must not push the transaction over a limit.
-    const named = candidates.length > 0 && transactionTooLarge(asking) === undefined ? candidates : [];
-    const answer = await this.call.calls.commit(named.length > 0 ? asking : plain, timeLeftMs);
-    if (answer.path.charCodeAt(0) === 1) return { revision: answer.revision };
+    const named = candidates.length > 0 && transactionTooLarge(withKeyReads) === undefined ? candidates : [];
+    const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
+    if (response.path.charCodeAt(0) === 1) return { revision: response.revision };
     this.state = 'failed';
     const changed = named.flatMap(([key, readRevision], at) => {
-      const revision = revisionOf(answer, at);
-      return revision === readRevision ? [] : [{ key: shownKey(key), readRevision, revision }];
+      const revision = revisionOf(response, at);
+      return revision === readRevision ? [] : [{ key: formatKey(key), readRevision, revision }];
     });
     return { changed };
   }
 
   private async read(key: ByteString): Promise<KeyRecord | undefined> {
-    const answer = await this.atPinned(
+    const response = await this.atPinned(
       (revision) => this.call.calls.get(key, revision, this.timeLeftMs()),
       ({ revision, record }, pinned) =>
         revision > pinned && record !== undefined && record.modRevision <= pinned,
     );
-    const record = answer?.record;
+    const record = response?.record;
     this.keysRead.set(key, record?.modRevision ?? 0);
     return record;
   }
@@ -262,30 +262,30 @@ export class Attempt implements TransactionScope {
    * result would be the same at that revision. Returns `undefined` if the pinned revision is 0: the store was
    * empty, and the cluster would interpret 0 as the newest revision.
    */
-  private async atPinned<Answer extends { readonly revision: Revision }>(
-    read: (revision: Revision) => Promise<Answer>,
-    isAsOf: (answer: Answer, revision: Revision) => boolean = () => false,
-  ): Promise<Answer | undefined> {
+  private async atPinned<ReadResponse extends { readonly revision: Revision }>(
+    read: (revision: Revision) => Promise<ReadResponse>,
+    isAsOf: (response: ReadResponse, revision: Revision) => boolean = () => false,
+  ): Promise<ReadResponse | undefined> {
     if (this.pinned === undefined) {
-      const answer = await read(0);
-      this.pinned ??= answer.revision;
-      if (answer.revision === this.pinned || isAsOf(answer, this.pinned)) return answer;
+      const response = await read(0);
+      this.pinned ??= response.revision;
+      if (response.revision === this.pinned || isAsOf(response, this.pinned)) return response;
     }
     if (this.pinned === 0) return undefined;
     try {
       return await read(this.pinned);
     } catch (error) {
-      this.isOvertaken ||= KvorumError.is(error, 'COMPACTED');
+      this.isCompacted ||= KvorumError.is(error, 'COMPACTED');
       throw error;
     }
   }
 
   /** Throws if the call has ended. It reads the clock because a busy function delays the deadline's timer. */
   private timeLeftMs(): number {
-    const { engine, patience, deadlineMs } = this.call;
+    const { engine, patience: waitScope, deadlineMs } = this.call;
     const leftMs = deadlineMs - engine.nowMs();
-    if (leftMs <= 0) patience.stop(this.call.timedOut());
-    if (patience.end !== undefined) throw patience.end;
+    if (leftMs <= 0) waitScope.stop(this.call.timedOut());
+    if (waitScope.end !== undefined) throw waitScope.end;
     return Math.max(1, leftMs);
   }
 
@@ -310,7 +310,7 @@ function never(): Promise<never> {
   return new Promise(() => undefined);
 }
 
-function isLate(error: unknown): error is KvorumError {
+function isTransient(error: unknown): error is KvorumError {
   return KvorumError.is(error) && ['TIMEOUT', 'UNAVAILABLE', 'OVERLOADED'].includes(error.code);
 }
 

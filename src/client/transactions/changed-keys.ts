@@ -3,19 +3,19 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { RangeStep, Revision } from '../../kv/commands.js';
-import type { TransactionAnswer } from '../../wire/clients/answers.js';
+import type { TransactionResponse } from '../../wire/clients/responses.js';
 
 /** The most keys that a conflict error names. */
 export const namedKeysMax = 32;
 
 /** One step per key, in order. */
-export function askRevisions(keys: readonly ByteString[]): RangeStep[] {
+export function revisionReadSteps(keys: readonly ByteString[]): RangeStep[] {
   return keys.map((start) => {
     return { kind: 'range', start, end: `${start}\x00`, limit: 1, reverse: false, keysOnly: true };
   });
 }
 
 /** The revision that the step at this index read; 0 if the key does not exist. */
-export function revisionOf({ results }: TransactionAnswer, at: number): Revision {
+export function revisionOf({ results }: TransactionResponse, at: number): Revision {
   return results[at]?.records[0]?.modRevision ?? 0;
 }

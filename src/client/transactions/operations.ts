@@ -14,7 +14,7 @@ import {
   type TransactionOperation,
   type TransactionStep as Operation,
 } from '../../kv/commands.js';
-import type { TransactionAnswer } from '../../wire/clients/answers.js';
+import type { TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { depthTooLarge } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
@@ -98,7 +98,7 @@ type StepKind = keyof typeof stepKinds;
 const stepKindNames = Object.keys(stepKinds) as StepKind[];
 
 /** Gets that were inserted for `previous`. Callers see their result as part of the following step's. */
-const looksBack = new WeakSet<Operation>();
+const previousReads = new WeakSet<Operation>();
 const rangeNames = namesOf<RangeStep['range']>({
   prefix: true,
   start: true,
@@ -142,23 +142,28 @@ export function batchOf(given: unknown): TransactionOperation {
 
 /** The transaction that reads the keys of `getMany`. */
 export function getsOf(keys: unknown): TransactionOperation {
-  if (!check.isArray(keys)) throw check.invalid(`getMany takes an array of keys, not ${check.shown(keys)}`);
-  const [count, max] = [check.look('keys', () => keys.length), kvLimits.commandKeysMax];
+  if (!check.isArray(keys))
+    throw check.invalid(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
+  const [count, max] = [check.readSafely('keys', () => keys.length), kvLimits.commandKeysMax];
   if (count > max) {
     const message = `getMany was given ${count} keys, over the limit of ${max}; read them in parts, at one revision`;
     throw new KvorumError('TOO_LARGE', message, { details: { count, max } });
   }
-  const given = check.look('keys', () => Array.from(keys));
+  const given = check.readSafely('keys', () => Array.from(keys));
   const success = given.map((key, at) => ({ kind: 'get', key: check.keyOf(key, `keys[${at}]`) }) as const);
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
 /** The results of the steps that were executed. */
-export function outcomeOf(operation: TransactionOperation, answer: TransactionAnswer): TransactionOutcome {
-  const { path } = answer;
+export function outcomeOf(
+  operation: TransactionOperation,
+  response: TransactionResponse,
+): TransactionOutcome {
+  const { path } = response;
   let reached = 0;
-  let told = 0;
-  const nextResult = (): TransactionAnswer['results'][number] => answer.results[told++] ?? missing(answer);
+  let resultIndex = 0;
+  const nextResult = (): TransactionResponse['results'][number] =>
+    response.results[resultIndex++] ?? missing(response);
   const resultOf = (step: Operation): StepResult => {
     switch (step.kind) {
       case 'put':
@@ -186,7 +191,7 @@ export function outcomeOf(operation: TransactionOperation, answer: TransactionAn
     let before: StepResult | undefined;
     for (const step of succeeded ? success : failure) {
       const result = resultOf(step);
-      if (looksBack.has(step)) {
+      if (previousReads.has(step)) {
         before = result;
         continue;
       }
@@ -199,7 +204,7 @@ export function outcomeOf(operation: TransactionOperation, answer: TransactionAn
 }
 
 /** Throws for a transaction that took effect but whose response lacks step results. */
-function missing({ results, revision, path }: TransactionAnswer): never {
+function missing({ results, revision, path }: TransactionResponse): never {
   if (results.length > 0)
     throw new KvorumError('PROTOCOL', 'the response has fewer results than executed steps');
   const succeeded = path.charCodeAt(0) === 1;
@@ -246,7 +251,7 @@ function stepOf(given: unknown, name: string, depth: number): Operation[] {
     throw check.invalid(`${name} has previous, which is for a single key`);
   }
   const before: Operation = { kind: 'get', key: operation.key };
-  looksBack.add(before);
+  previousReads.add(before);
   return [before, operation];
 }
 
@@ -309,7 +314,9 @@ export function integerOf(given: unknown, name: string): Uint8Array {
   const text = isInteger ? String(given) : '';
   if (isInteger && text.replace('-', '').length <= 18) return toBytes(text === '-0' ? '0' : text);
   const advice = Number.isInteger(given) ? '; above 2^53 give a BigInt' : '';
-  throw check.invalid(`${name} must be an integer of up to 18 digits, not ${check.shown(given)}${advice}`);
+  throw check.invalid(
+    `${name} must be an integer of up to 18 digits, not ${check.describeArgument(given)}${advice}`,
+  );
 }
 
 /** The range that a step or a function of a transaction reads. */
@@ -366,7 +373,7 @@ function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name
   }
   if (relation !== undefined && entries.length === 1) {
     throw check.invalid(
-      `${name} is compared with ${check.shown(entry?.[1])}: it must be text or bytes for a value, and a number for the other fields`,
+      `${name} is compared with ${check.describeArgument(entry?.[1])}: it must be text or bytes for a value, and a number for the other fields`,
     );
   }
   throw check.invalid(
@@ -378,7 +385,7 @@ function listOf(given: unknown, name: string): readonly unknown[] {
   if (given === undefined) return [];
   // `Array.from` turns holes into `undefined`, so that they are rejected.
   if (check.isArray(given)) return Array.from(given);
-  throw check.invalid(`${name} must be an array, not ${check.shown(given)}`);
+  throw check.invalid(`${name} must be an array, not ${check.describeArgument(given)}`);
 }
 
 function fields<Fields extends object>(
@@ -387,7 +394,7 @@ function fields<Fields extends object>(
   name: string,
 ): Fields {
   if (given === null || typeof given !== 'object' || check.isArray(given) || ArrayBuffer.isView(given)) {
-    throw check.invalid(`${name} must be an object, not ${check.shown(given)}`);
+    throw check.invalid(`${name} must be an object, not ${check.describeArgument(given)}`);
   }
   return check.fieldsOf(given, known, name, (field) =>
     check.invalid(`${field} is not a field of ${name}; its fields are ${known.join(', ')}`),

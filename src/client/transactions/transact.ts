@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { Patience } from '../patience.js';
+import { WaitScope } from '../wait-scope.js';
 import { Attempt, type Changed, type TransactCalls } from './attempt.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
@@ -20,15 +20,15 @@ export async function transact<T>(
   { timeoutMs, attemptsMax, signal }: TransactBounds,
 ): Promise<TransactResult<T>> {
   const deadlineMs = engine.nowMs() + timeoutMs;
-  const patience = new Patience();
-  patience.endWith(signal, (cause) => uncommitted('ABORTED', 'the call was aborted', cause));
+  const waitScope = new WaitScope();
+  waitScope.endWith(signal, (cause) => uncommitted('ABORTED', 'the call was aborted', cause));
   const timedOut = (): KvorumError => uncommitted('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
-  const call = { engine, calls, patience, deadlineMs, timedOut };
+  const call = { engine, calls, patience: waitScope, deadlineMs, timedOut };
   let attempt = new Attempt(call);
   const cancelDeadline = engine.deadline(deadlineMs, (isClosed) => {
-    if (isClosed) patience.stop(uncommitted('CLOSED', 'the client was closed'));
+    if (isClosed) waitScope.stop(uncommitted('CLOSED', 'the client was closed'));
     // A pending read has the same deadline, and its error says why the cluster did not respond.
-    else if (!attempt.isReading) patience.stop(timedOut());
+    else if (!attempt.isReading) waitScope.stop(timedOut());
     else attempt.expireWithNextRead();
   });
   try {
@@ -39,12 +39,12 @@ export async function transact<T>(
       const { revision, changed = [] } = done === undefined ? {} : await attempt.commit(isLast);
       if (done !== undefined && revision !== undefined) return { result: done.result, revision };
       if (isLast) throw conflict(attemptsMax, changed);
-      await patience.race(pauseFor(engine, Math.min(2 ** attempts, 200)));
+      await waitScope.race(pauseFor(engine, Math.min(2 ** attempts, 200)));
       attempt = new Attempt(call);
     }
   } finally {
     cancelDeadline();
-    patience.close();
+    waitScope.close();
   }
 }
 

@@ -21,19 +21,19 @@ export function queryOf(options: WatchOptions): WatchQuery {
   if (starts > 1) {
     throw check.invalid('startRevision, startAfter and current exclude each other; give one of them');
   }
-  let place: WatchPosition = { revision: 0 };
+  let position: WatchPosition = { revision: 0 };
   if (startRevision !== undefined) {
-    place = { revision: check.revisionOf(startRevision, 'startRevision', 1) - 1 };
+    position = { revision: check.revisionOf(startRevision, 'startRevision', 1) - 1 };
   } else if (startAfter !== undefined) {
-    place = positionOf(startAfter, 'startAfter');
+    position = positionOf(startAfter, 'startAfter');
   }
   if (filter !== undefined && filter !== 'puts' && filter !== 'deletes') {
-    throw check.invalid(`filter must be 'puts' or 'deletes', not ${check.shown(filter)}`);
+    throw check.invalid(`filter must be 'puts' or 'deletes', not ${check.describeArgument(filter)}`);
   }
   const query: WatchQuery = {
     ranges: rangesOf(options),
     from: current ? 'current' : starts === 0 ? 'now' : 'place',
-    place,
+    place: position,
     only: filter ?? 'all',
     keysOnly: check.flagOf(options.keysOnly, 'keysOnly'),
     previous: check.flagOf(options.previous, 'previous'),
@@ -63,7 +63,9 @@ function isPlain(given: unknown): given is object {
 export function positionOf(given: unknown, name: string): WatchPosition {
   if (typeof given === 'number') return { revision: check.revisionOf(given, name, 0) };
   if (!isPlain(given)) {
-    throw check.invalid(`${name} must be the position of a batch, or a revision, not ${check.shown(given)}`);
+    throw check.invalid(
+      `${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`,
+    );
   }
   const { revision, sub } = check.fieldsOf<Partial<WatchPosition>>(given, positionNames, name, (field) =>
     check.invalid(`${field} is not a field of a position; its fields are revision and sub`),
@@ -88,7 +90,7 @@ export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): K
   if (ranges === undefined) return [check.rangeOf({ prefix, start, end })];
   const { watchRangesMax } = wireLimits;
   if (!check.isArray(ranges) || ranges.length === 0 || ranges.length > watchRangesMax) {
-    const given = check.isArray(ranges) ? `${ranges.length}` : check.shown(ranges);
+    const given = check.isArray(ranges) ? `${ranges.length}` : check.describeArgument(ranges);
     throw check.invalid(`ranges must be an array of 1 .. ${watchRangesMax} ranges, not ${given}`);
   }
   return Array.from(ranges, (range, at) => {

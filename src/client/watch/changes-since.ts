@@ -1,6 +1,6 @@
 // `changesSince`: the events of a watch, in the same order, read as pages.
 
-import type { ChangesAnswer } from '../../wire/clients/answers.js';
+import type { ChangesResponse } from '../../wire/clients/responses.js';
 import { subMax } from '../../wire/limits.js';
 import * as check from '../arguments.js';
 import type { EngineChanges } from '../engine/requests.js';
@@ -24,7 +24,7 @@ export function changesAfter(
   return { ...span, afterRevision: revision, afterSub: sub, limit };
 }
 
-export function changesPageOf({ revision, changes, more }: ChangesAnswer): ChangesPage {
+export function changesPageOf({ revision, changes, more }: ChangesResponse): ChangesPage {
   const events = changes.map((record) => {
     const entry = record.deleted ? undefined : new Entry(record);
     return new WatchEvent(record.key, record.modRevision, entry);

@@ -11,7 +11,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
-import { over, Takers } from './takers.js';
+import { doneResult, PendingReads } from './pending-reads.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
 import { showFields } from '../printable.js';
 
@@ -106,13 +106,13 @@ export class OpenLiveView implements LiveView {
     revision: Revision,
     timeoutMs: number,
     signal: AbortSignal | undefined,
-    late: () => KvorumError,
+    timeoutError: () => KvorumError,
   ): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error);
     if (this.#isFilled && this.#revision >= revision) return Promise.resolve();
     if (isAborted(signal)) return Promise.reject(abortedError(reasonOf(signal)));
     return new Promise((resolve, reject) => {
-      const alarm = this.#engine.alarm(() => waiter.done(late()));
+      const alarm = this.#engine.alarm(() => waiter.done(timeoutError()));
       const abort = { cancel: (cause: unknown): void => waiter.done(abortedError(cause)) };
       const waiter: Waiter = {
         revision,
@@ -212,7 +212,7 @@ export class OpenLiveView implements LiveView {
  * key.
  */
 class Feed implements AsyncIterableIterator<LiveChanges> {
-  readonly #takers: Takers<LiveChanges>;
+  readonly #pendingReads: PendingReads<LiveChanges>;
   readonly #changesSince: (before: Before) => LiveChanges | undefined;
   readonly #closed: () => void;
   #before = new Map<ByteString, Entry | undefined>();
@@ -222,7 +222,7 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
     changesSince: (before: Before) => LiveChanges | undefined,
     closed: () => void,
   ) {
-    this.#takers = new Takers(engine);
+    this.#pendingReads = new PendingReads(engine);
     this.#changesSince = changesSince;
     this.#closed = closed;
   }
@@ -234,25 +234,25 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
       if (known?.modRevision === now.get(key)?.modRevision) this.#before.delete(key);
       else this.#before.set(key, known);
     }
-    const changes = this.#takers.isWaiting ? this.#take() : undefined;
-    if (changes !== undefined) this.#takers.give(changes);
+    const changes = this.#pendingReads.isWaiting ? this.#take() : undefined;
+    if (changes !== undefined) this.#pendingReads.give(changes);
   }
 
   next(): Promise<IteratorResult<LiveChanges>> {
     const value = this.#take();
-    return value === undefined ? this.#takers.wait() : Promise.resolve({ done: false, value });
+    return value === undefined ? this.#pendingReads.wait() : Promise.resolve({ done: false, value });
   }
 
   return(): Promise<IteratorResult<LiveChanges>> {
     this.#before.clear();
     this.end(undefined);
-    return Promise.resolve(over);
+    return Promise.resolve(doneResult);
   }
 
   /** Changes recorded earlier can still be read. */
   end(error: KvorumError | undefined): void {
     this.#closed();
-    this.#takers.end(error);
+    this.#pendingReads.end(error);
   }
 
   [Symbol.asyncIterator](): this {

@@ -16,7 +16,7 @@ import {
 import { subMax } from '../../wire/limits.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
-import { judge } from '../engine/verdict.js';
+import { retryActionFor } from '../engine/retry-policy.js';
 import { Entry } from '../entry.js';
 import type { WatchPosition } from '../options.js';
 import { WatchEvent, type WatchBatch, type WatchStatus } from './types.js';
@@ -54,9 +54,9 @@ const silenceMsMax = 5_000;
 const reopenMsMax = 1_000;
 const moveMsMax = 1_000;
 /** Attempts on nodes that do not support watches, since other nodes may be newer. */
-const strangersMax = 8;
+const unsupportedMax = 8;
 /**
- * A restore raises revisions by 2^32 or more (kv/saved/writer.ts); a watch sees that jump minus the writes
+ * A restore raises revisions by 2^32 or more (kv/backup/writer.ts); a watch sees that jump minus the writes
  * made after the backup. To a node it looks like any other compaction.
  */
 const restoredLeapMin = 2 ** 31;
@@ -89,26 +89,26 @@ export class Subscription {
   private readonly sink: SubscriptionSink;
   private readonly silence: ReturnType<ClientEngine['alarm']>;
   /** All changes up to this position have arrived; `undefined` until the start position is known. */
-  private place: WatchPosition | undefined;
+  private cursor: WatchPosition | undefined;
   private state: WatchStatus['state'] = 'catchingUp';
   private stream: StreamHandle | undefined;
   /** Nodes that were abandoned since the watch was last live. */
   private readonly avoid = new Set<string>();
   /** The snapshot that is arriving. */
-  private set: { readonly revision: Revision; isFirst: boolean } | undefined;
+  private snapshot: { readonly revision: Revision; isFirst: boolean } | undefined;
   /** Set from the start of a snapshot until one is complete. Meanwhile the earlier position is invalid. */
-  private setReason: WatchBatch['reason'];
-  private heardMs = 0;
+  private snapshotReason: WatchBatch['reason'];
+  private receivedAtMs = 0;
   private failures = 0;
-  private strangers = 0;
+  private unsupportedCount = 0;
   private isClosed = false;
 
   constructor(engine: SubscriptionEngine, query: WatchQuery, sink: SubscriptionSink) {
     this.engine = engine;
     this.query = query;
     this.sink = sink;
-    this.place = query.from === 'place' ? query.place : undefined;
-    this.silence = engine.alarm(() => this.listen());
+    this.cursor = query.from === 'place' ? query.place : undefined;
+    this.silence = engine.alarm(() => this.checkSilence());
     openSubscriptions.set(engine, (openSubscriptions.get(engine) ?? new Set<Subscription>()).add(this));
     this.open();
   }
@@ -123,7 +123,7 @@ export class Subscription {
    * known.
    */
   get position(): WatchPosition | undefined {
-    return this.setReason === undefined ? this.place : beginning;
+    return this.snapshotReason === undefined ? this.cursor : beginning;
   }
 
   close(): void {
@@ -145,11 +145,11 @@ export class Subscription {
 
   private open(): void {
     if (this.isClosed) return;
-    const { revision, sub = subMax } = this.place ?? beginning;
+    const { revision, sub = subMax } = this.cursor ?? beginning;
     const from =
-      this.setReason !== undefined ? 'current' : this.place === undefined ? this.query.from : 'place';
+      this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
-    this.set = undefined;
+    this.snapshot = undefined;
     const { readFrom } = this.query;
     const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom } as const;
     const stream = this.engine.openStream(
@@ -164,15 +164,15 @@ export class Subscription {
       },
     );
     this.stream = stream;
-    this.heardMs = this.engine.nowMs();
-    this.silence.set(this.heardMs + silenceMsMax);
+    this.receivedAtMs = this.engine.nowMs();
+    this.silence.set(this.receivedAtMs + silenceMsMax);
   }
 
   private lost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
     const { code } = error;
     this.leave(this.stream?.nodeId);
-    const isStranger = code === 'UNSUPPORTED' && ++this.strangers < strangersMax;
-    if (judge(code, false, false) === 'fail' && !isStranger) {
+    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedCount < unsupportedMax;
+    if (retryActionFor(code, false, false) === 'fail' && !isUnsupported) {
       this.fail(error);
       return;
     }
@@ -199,21 +199,21 @@ export class Subscription {
     this.silence.clear();
   }
 
-  private listen(): void {
+  private checkSilence(): void {
     const nowMs = this.engine.nowMs();
     // A reader that does not read has no credit left, so silence is expected.
-    if (this.sink.hasUnread()) this.heardMs = nowMs;
-    if (nowMs - this.heardMs >= silenceMsMax) this.move();
-    else this.silence.set(this.heardMs + silenceMsMax);
+    if (this.sink.hasUnread()) this.receivedAtMs = nowMs;
+    if (nowMs - this.receivedAtMs >= silenceMsMax) this.move();
+    else this.silence.set(this.receivedAtMs + silenceMsMax);
   }
 
   // ---- frames from the node
 
   private receive(payload: Uint8Array, from: StreamHandle): void {
-    this.heardMs = this.engine.nowMs();
+    this.receivedAtMs = this.engine.nowMs();
     this.failures = 0;
-    this.strangers = 0;
-    const asked = this.place;
+    this.unsupportedCount = 0;
+    const asked = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {
       const next = this.take(frame);
@@ -222,7 +222,7 @@ export class Subscription {
       batch = next;
     }
     // A requested start revision may be in the future. Do not record it, or weaker reads would wait for it.
-    if (this.place !== undefined && this.place !== asked) this.engine.sawRevision(this.place.revision);
+    if (this.cursor !== undefined && this.cursor !== asked) this.engine.sawRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.
     if (batch === undefined) from.consumed(payload.length);
     else this.sink.arrived({ batch, bytes: payload.length, from });
@@ -236,8 +236,8 @@ export class Subscription {
       case 'mark':
         this.state = frame.state;
         if (frame.state === 'live') this.avoid.clear();
-        if (this.set === undefined && frame.revision > this.status.revision) {
-          this.place = { revision: frame.revision };
+        if (this.snapshot === undefined && frame.revision > this.status.revision) {
+          this.cursor = { revision: frame.revision };
           this.sink.reached(frame.revision);
         }
         if (frame.state === 'stalled') this.move();
@@ -245,10 +245,10 @@ export class Subscription {
       case 'changes':
         return this.takeChanges(frame);
       case 'resync':
-        this.set = { revision: frame.revision, isFirst: true };
+        this.snapshot = { revision: frame.revision, isFirst: true };
         // An interrupted snapshot is requested again, and keeps its original reason.
-        this.setReason ??= frame.reason;
-        if (isRestoredSince(this.place, frame.revision)) this.setReason = 'restored';
+        this.snapshotReason ??= frame.reason;
+        if (isRestoredSince(this.cursor, frame.revision)) this.snapshotReason = 'restored';
         this.sink.began(frame.revision);
         return undefined;
       case 'entries':
@@ -259,34 +259,35 @@ export class Subscription {
   }
 
   private begin(revision: Revision): void {
-    this.place ??= { revision };
+    this.cursor ??= { revision };
     this.sink.began(revision);
   }
 
   private takeChanges({ revision, more, changes }: Changes): WatchBatch {
-    const { revision: told, sub: toldSub } = this.place ?? { revision: 0 };
-    const isFirst = revision > told;
+    const { revision: lastRevision, sub: lastSub } = this.cursor ?? { revision: 0 };
+    const isFirst = revision > lastRevision;
     const first = changes[0];
-    const follows = isFirst || (revision === told && toldSub !== undefined && (first?.sub ?? 0) > toldSub);
-    if (!follows || first === undefined || this.set !== undefined) {
-      throw new KvorumError('PROTOCOL', `the node sent revision ${revision} after ${told}`);
+    const follows =
+      isFirst || (revision === lastRevision && lastSub !== undefined && (first?.sub ?? 0) > lastSub);
+    if (!follows || first === undefined || this.snapshot !== undefined) {
+      throw new KvorumError('PROTOCOL', `the node sent revision ${revision} after ${lastRevision}`);
     }
     const position = more ? { revision, sub: changes.at(-1)?.sub } : { revision };
-    this.place = position;
+    this.cursor = position;
     const events = changes.map((change) => eventOf(change, revision));
     return { kind: 'changes', revision, events, more, isFirst, reason: undefined, position };
   }
 
   private takeEntries({ records, more }: Entries): WatchBatch {
-    const { set, setReason: reason } = this;
-    if (set === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
-    const { revision, isFirst } = set;
+    const { snapshot, snapshotReason: reason } = this;
+    if (snapshot === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
+    const { revision, isFirst } = snapshot;
     if (more) {
-      set.isFirst = false;
+      snapshot.isFirst = false;
     } else {
-      this.set = undefined;
-      this.setReason = undefined;
-      this.place = { revision };
+      this.snapshot = undefined;
+      this.snapshotReason = undefined;
+      this.cursor = { revision };
     }
     const position = more ? beginning : { revision };
     const events = records.map((record) => new WatchEvent(record.key, record.modRevision, new Entry(record)));
@@ -303,6 +304,6 @@ function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
 }
 
 /** A watch at revision 0 has seen nothing that a restore could undo. */
-function isRestoredSince(place: WatchPosition | undefined, revision: Revision): boolean {
-  return place !== undefined && place.revision > 0 && revision - place.revision >= restoredLeapMin;
+function isRestoredSince(cursor: WatchPosition | undefined, revision: Revision): boolean {
+  return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoredLeapMin;
 }

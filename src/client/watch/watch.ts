@@ -7,14 +7,14 @@ import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.j
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
 import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
-import { over, Takers } from './takers.js';
+import { doneResult, PendingReads } from './pending-reads.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
 import { showFields } from '../printable.js';
 
 export class OpenWatch implements Watch {
   readonly #engine: ClientEngine;
   readonly #subscription: Subscription;
-  readonly #takers: Takers<WatchBatch>;
+  readonly #pendingReads: PendingReads<WatchBatch>;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = {
     cancel: (cause: unknown): void => {
@@ -39,7 +39,7 @@ export class OpenWatch implements Watch {
   /** Throws INVALID_ARGUMENT when the signal cannot be listened to. */
   constructor(engine: ClientEngine, query: WatchQuery, signal: AbortSignal | undefined) {
     this.#engine = engine;
-    this.#takers = new Takers(engine);
+    this.#pendingReads = new PendingReads(engine);
     this.#signal = signal;
     this.#taken = { now: undefined, place: query.place, current: { revision: 0 } }[query.from];
     if (signal !== undefined) listenTo(signal, this.#abort);
@@ -73,7 +73,7 @@ export class OpenWatch implements Watch {
 
   next(): Promise<IteratorResult<WatchBatch, undefined>> {
     const waiting = this.#batches[this.#next];
-    if (waiting === undefined) return this.#takers.wait();
+    if (waiting === undefined) return this.#pendingReads.wait();
     this.#next++;
     // Trim before all is read, because a slow reader never drains the buffer.
     if (2 * this.#next >= this.#batches.length) this.#forgetTaken();
@@ -84,7 +84,7 @@ export class OpenWatch implements Watch {
   return(): Promise<IteratorResult<WatchBatch, undefined>> {
     this.#dropUnread();
     this.close();
-    return Promise.resolve(over);
+    return Promise.resolve(doneResult);
   }
 
   close(): void {
@@ -140,9 +140,9 @@ export class OpenWatch implements Watch {
   }
 
   #give(arrived: Arrived): void {
-    if (this.#takers.isWaiting) {
+    if (this.#pendingReads.isWaiting) {
       this.#take(arrived);
-      this.#takers.give(arrived.batch);
+      this.#pendingReads.give(arrived.batch);
     } else {
       this.#batches.push(arrived);
     }
@@ -155,7 +155,7 @@ export class OpenWatch implements Watch {
     this.#subscription.close();
     if (this.#signal !== undefined) stopListening(this.#signal, this.#abort);
     this.#settleStarted?.();
-    this.#takers.end(error);
+    this.#pendingReads.end(error);
   }
 
   static {

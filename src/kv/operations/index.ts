@@ -12,7 +12,7 @@ import { deleteRange } from './keys/delete-range.js';
 import { put } from './keys/put.js';
 import { expireLeases } from './leases/expire-leases.js';
 import { grantLease } from './leases/grant-lease.js';
-import { keepLeases } from './leases/keep-leases.js';
+import { keepLeases } from './leases/renew-leases.js';
 import { revokeLease } from './leases/revoke-lease.js';
 import type { LeaderCommandRule, OperationRule, TouchVisitor } from './rule.js';
 import { closeSession } from './sessions/close-session.js';

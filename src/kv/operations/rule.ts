@@ -2,20 +2,20 @@
 // check. Each operation is declared in its own file and listed in the registry (index.ts).
 
 import type { ByteString } from '../../base/bytes.js';
-import type { Change } from '../change.js';
-import type { ClientOperation, KeptResult, LeaderCommand } from '../commands.js';
+import type { WriteTxn } from '../write-txn.js';
+import type { ClientOperation, CachedResult, LeaderCommand } from '../commands.js';
 import type { Software } from '../format-level.js';
-import type { Layers } from '../layers.js';
-import type { Run } from '../run.js';
-import type { Needed } from './load.js';
+import type { Memtables } from '../memtables.js';
+import type { ApplyContext } from '../apply-context.js';
+import type { Needed } from './prefetch.js';
 import type { Tables } from '../tables/index.js';
 import type { Session } from '../tables/sessions.js';
 
 /** The state that operations work on. A state machine has one instance. */
 export interface Scope {
-  readonly layers: Layers;
+  readonly memtables: Memtables;
   /** Already started for the current command. */
-  readonly change: Change;
+  readonly change: WriteTxn;
   readonly tables: Tables;
   readonly software: Software;
 }
@@ -35,7 +35,7 @@ export interface OperationRule<O extends ClientOperation> {
   /** Whether the operation closes its own session, and so frees space in the session table. */
   readonly endsSession: boolean;
   /** Whether the session caches the result for retries. */
-  readonly keepsOutcome: boolean;
+  readonly cachesResult: boolean;
   /**
    * Visits every key and range that the operation may read or write in any state, with bounds as decoded. A
    * written key is not also reported as read, even if a condition examines it.
@@ -46,12 +46,12 @@ export interface OperationRule<O extends ClientOperation> {
    * fetch or tick. Changes only `run.load`. Operations that read only single keys need no fetch and omit this
    * method.
    */
-  needs?(scope: Scope, run: Run, operation: O): Needed | undefined;
+  needs?(scope: Scope, context: ApplyContext, operation: O): Needed | undefined;
   /**
    * Applies the operation, writing only through `scope.change`. Returns `undefined` to yield; it is then
    * called again on a later tick, and its writes stay invisible meanwhile.
    */
-  apply(scope: Scope, run: Run, operation: O, session: Session): KeptResult | undefined;
+  apply(scope: Scope, context: ApplyContext, operation: O, session: Session): CachedResult | undefined;
 }
 
 export interface LeaderCommandRule<C extends LeaderCommand> {
@@ -59,5 +59,5 @@ export interface LeaderCommandRule<C extends LeaderCommand> {
    * Applies the command and adds its changes to `run.effects`. Returns `undefined` to yield, like an
    * operation, and keeps its progress in `run.load`.
    */
-  apply(scope: Scope, run: Run, command: C): KeptResult | undefined;
+  apply(scope: Scope, context: ApplyContext, command: C): CachedResult | undefined;
 }

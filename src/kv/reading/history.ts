@@ -7,11 +7,11 @@ import type { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, KeySpan, Revision } from '../commands.js';
 import { isWithin } from '../operations/transactions/walk.js';
 import { failureOf } from '../records/failure.js';
-import { farthestAfter, type Milestone } from '../records/milestones.js';
-import { subMax, type HistoryPlace, type Version } from '../records/schema.js';
-import { firstBack, toRecord } from '../records/version-record.js';
-import { unreadable } from './reads.js';
-import { readPiece } from './revisions.js';
+import { farthestAfter, type SkipLink } from '../records/skip-list.js';
+import { subMax, type HistoryPosition, type Version } from '../records/schema.js';
+import { firstLinkBack, toRecord } from '../records/version-record.js';
+import { revisionError } from './reads.js';
+import { readSlice } from './revisions.js';
 import type { Pace, ScanSource } from './scan.js';
 
 export interface KeyHistoryQuery {
@@ -26,7 +26,7 @@ export interface KeyHistoryQuery {
 
 export interface ChangesQuery extends KeySpan {
   /** Start with the first change after this position. */
-  readonly after: HistoryPlace;
+  readonly after: HistoryPosition;
   /** The last revision to include. 0 means the current revision. */
   readonly revision: Revision;
   readonly limit: number;
@@ -44,7 +44,7 @@ type Done = (error: Error | undefined, page: ChangesPage) => void;
 
 /** The versions of one key, and their value bytes, read in one slice. A single larger value is allowed. */
 const stepsMax = 16;
-const pieceBytes = 65_536;
+const sliceBytes = 65_536;
 
 /** The changes of one key, the newest first. `done` is never called before this returns. */
 export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace: Pace, done: Done): void {
@@ -54,50 +54,51 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
   const read = (): void => {
     // Read again for each slice, because older versions may have been garbage-collected meanwhile.
     const compacted = source.compactedRevision();
-    let place =
+    let position =
       last === undefined
-        ? firstPlace(source, query.key, page.revision)
-        : placeBefore(last, page.revision, compacted);
+        ? firstPosition(source, query.key, page.revision)
+        : positionBefore(last, page.revision, compacted);
     let bytes = 0;
-    for (let steps = 0; place.revision !== 0; steps++) {
-      bytes += place.valueBytes;
-      if (steps === stepsMax || (steps > 0 && bytes > pieceBytes)) {
-        nextBytes = place.valueBytes;
+    for (let steps = 0; position.revision !== 0; steps++) {
+      bytes += position.valueBytes;
+      if (steps === stepsMax || (steps > 0 && bytes > sliceBytes)) {
+        nextBytes = position.valueBytes;
         return;
       }
-      last = source.layers.version(query.key, place.revision, place.sub);
+      last = source.memtables.version(query.key, position.revision, position.sub);
       if (last.modRevision <= page.revision && !page.add(last)) return;
-      place = placeBefore(last, page.revision, compacted);
+      position = positionBefore(last, page.revision, compacted);
     }
     page.end();
   };
-  const goOn = (error: Error | undefined): void => {
-    const failure = error ?? page.refusal() ?? failureOf(read);
-    if (failure !== undefined || page.isOver) page.tell(failure, done);
-    else pace(goOn, nextBytes);
+  const proceed = (error: Error | undefined): void => {
+    const failure = error ?? page.rejection() ?? failureOf(read);
+    if (failure !== undefined || page.isOver) page.finish(failure, done);
+    else pace(proceed, nextBytes);
   };
-  pace(goOn, 0);
+  pace(proceed, 0);
 }
 
-const nowhere: Milestone = { revision: 0, sub: 0, valueBytes: 0 };
+const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
 
 /** The position at which to start looking for a key's latest change at or before `revision`. */
-function firstPlace(source: ScanSource, key: ByteString, revision: Revision): Milestone {
-  const head = source.layers.head(key);
-  if (head === undefined || (head.deleted && head.modRevision <= source.compactedRevision())) return nowhere;
-  return firstBack(head, revision);
+function firstPosition(source: ScanSource, key: ByteString, revision: Revision): SkipLink {
+  const head = source.memtables.head(key);
+  if (head === undefined || (head.deleted && head.modRevision <= source.compactedRevision()))
+    return noVersion;
+  return firstLinkBack(head, revision);
 }
 
 /**
  * The next position to read going back. History ends with the version live at the compacted revision, and
  * compacted tombstones count as absent.
  */
-function placeBefore(version: Version, revision: Revision, compacted: Revision): Milestone {
-  if (version.modRevision <= compacted) return nowhere;
+function positionBefore(version: Version, revision: Revision, compacted: Revision): SkipLink {
+  if (version.modRevision <= compacted) return noVersion;
   const skip = version.modRevision > revision ? farthestAfter(version.skips, revision) : undefined;
   if (skip !== undefined) return skip;
   const isCreation = !version.deleted && version.createRevision === version.modRevision;
-  if (isCreation && version.previousRevision <= compacted) return nowhere;
+  if (isCreation && version.previousRevision <= compacted) return noVersion;
   const { previousRevision, previousSub, previousValueBytes } = version;
   return { revision: previousRevision, sub: previousSub, valueBytes: previousValueBytes };
 }
@@ -105,25 +106,25 @@ function placeBefore(version: Version, revision: Revision, compacted: Revision):
 /** The changes of a span, the oldest first. `done` is never called before this returns. */
 export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace, done: Done): void {
   const page = new Page(source, query);
-  let place = query.after;
+  let position = query.after;
   const take = (version: Version): boolean => !isWithin(version.key, query) || page.add(version);
-  const goOn = (error: Error | undefined): void => {
+  const proceed = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
-    const failure = error ?? page.refusal(sub === subMax ? revision : revision - 1);
-    if (failure !== undefined || page.isOver) return page.tell(failure, done);
-    readPiece(source, place, page.revision, (refusal, { versions, reached }) => {
-      if (refusal !== undefined) return page.tell(refusal, done);
-      place = reached;
-      if (versions.every(take) && isBehind(reached, page.revision)) page.end();
-      pace(goOn, query.bytesMax);
+    const failure = error ?? page.rejection(sub === subMax ? revision : revision - 1);
+    if (failure !== undefined || page.isOver) return page.finish(failure, done);
+    readSlice(source, position, page.revision, (rejection, { versions, reached }) => {
+      if (rejection !== undefined) return page.finish(rejection, done);
+      position = reached;
+      if (versions.every(take) && isPastRevision(reached, page.revision)) page.end();
+      pace(proceed, query.bytesMax);
     });
   };
-  pace(goOn, 0);
+  pace(proceed, 0);
 }
 
 /** Whether the position is at or past the end of `revision`. */
-function isBehind({ revision: reached, sub }: HistoryPlace, revision: Revision): boolean {
+function isPastRevision({ revision: reached, sub }: HistoryPosition, revision: Revision): boolean {
   return reached > revision || (reached === revision && sub === subMax);
 }
 
@@ -147,8 +148,8 @@ class Page {
   /** Returns false if the version does not fit. The page is then complete, with `more` set. */
   add(version: Version): boolean {
     const bytes = version.key.length + version.valueBytes;
-    const isRoom = this.changes.length < this.limit && this.bytes + bytes <= this.bytesMax;
-    if (!isRoom && this.changes.length > 0) {
+    const fits = this.changes.length < this.limit && this.bytes + bytes <= this.bytesMax;
+    if (!fits && this.changes.length > 0) {
       this.more = true;
       return false;
     }
@@ -166,17 +167,17 @@ class Page {
   }
 
   /** `from` is the oldest revision to be read. */
-  refusal(from: Revision = this.revision): KvorumError | undefined {
+  rejection(from: Revision = this.revision): KvorumError | undefined {
     const { source, revision } = this;
     const newest = source.newestRevision();
-    return unreadable(revision, newest, 0) ?? unreadable(from, newest, source.compactedRevision());
+    return revisionError(revision, newest, 0) ?? revisionError(from, newest, source.compactedRevision());
   }
 
   /**
    * Completes through the store's callback, as range reads do, so that reads served from memory do not starve
    * others.
    */
-  tell(failure: Error | undefined, done: Done): void {
+  finish(failure: Error | undefined, done: Done): void {
     const { revision, changes, more } = this;
     this.source.store.fetchMany([], (error) => done(failure ?? error, { revision, changes, more }));
   }

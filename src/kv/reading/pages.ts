@@ -61,7 +61,7 @@ export function readPage(
   const page = new Page(source, query);
   scan(source, page.plan(pace), page.visit, (error) => {
     if (isOvertaken(query, error)) readPage(source, query, pace, done);
-    else done(error, page.answer(error));
+    else done(error, page.toResponse(error));
   });
 }
 
@@ -143,7 +143,7 @@ class Page {
     return true;
   };
 
-  answer(error: Error | undefined): RangePage {
+  toResponse(error: Error | undefined): RangePage {
     const { revision, records, more } = this;
     return error === undefined ? { revision, records, more } : { revision, records: [], more: false };
   }

@@ -5,22 +5,22 @@
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
-import type { Layers } from '../layers.js';
+import type { Memtables } from '../memtables.js';
 import type { Head } from '../records/schema.js';
-import { firstBack, nextBack, toRecord } from '../records/version-record.js';
+import { firstLinkBack, nextLinkBack, toRecord } from '../records/version-record.js';
 
 const noBytes = new Uint8Array(0);
 
 /** The record of `key` at `revision`, which must not be in the future. Throws CORRUPT. */
-export function readAt(layers: Layers, key: ByteString, revision: Revision): KeyRecord | undefined {
-  const head = layers.head(key);
+export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
+  const head = memtables.head(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : layers.current(key, head);
-  let place = firstBack(head, revision);
-  while (place.revision !== 0) {
-    const version = layers.version(key, place.revision, place.sub);
+  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.current(key, head);
+  let position = firstLinkBack(head, revision);
+  while (position.revision !== 0) {
+    const version = memtables.version(key, position.revision, position.sub);
     if (version.modRevision <= revision) return version.deleted ? undefined : toRecord(version);
-    place = nextBack(version, revision);
+    position = nextLinkBack(version, revision);
   }
   return undefined;
 }
@@ -36,26 +36,26 @@ const stepsMax = 9;
  * `stepsMax` versions. Each version's size is known before it is read.
  */
 export function readWithin(
-  layers: Layers,
+  memtables: Memtables,
   key: ByteString,
   revision: Revision,
   bytesMax: number,
 ): KeyRecord | undefined | Heavy {
-  const head = layers.head(key);
+  const head = memtables.head(key);
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : layers.current(key, head);
+    return head.valueBytes > bytesMax ? 'heavy' : memtables.current(key, head);
   }
   let bytes = 0;
-  let place = firstBack(head, revision);
+  let position = firstLinkBack(head, revision);
   for (let steps = 0; steps < stepsMax; steps++) {
-    if (place.revision === 0) return undefined;
-    bytes += place.valueBytes;
+    if (position.revision === 0) return undefined;
+    bytes += position.valueBytes;
     if (bytes > bytesMax) return 'heavy';
-    const version = layers.version(key, place.revision, place.sub);
+    const version = memtables.version(key, position.revision, position.sub);
     if (version.modRevision <= revision) return version.deleted ? undefined : toRecord(version);
-    place = nextBack(version, revision);
+    position = nextLinkBack(version, revision);
   }
   return 'heavy';
 }
@@ -73,7 +73,7 @@ export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
 }
 
 /** The error for a future or compacted revision, or `undefined` if the revision is readable. */
-export function unreadable(
+export function revisionError(
   revision: Revision,
   newest: Revision,
   compacted: Revision,
@@ -82,18 +82,18 @@ export function unreadable(
   return revision < compacted ? compactedError(revision, compacted) : undefined;
 }
 
-function compactedError(asked: Revision, compacted: Revision): KvorumError {
+function compactedError(requested: Revision, compacted: Revision): KvorumError {
   return new KvorumError(
     'COMPACTED',
-    `revision ${asked} was compacted: history is kept from revision ${compacted} on; read without a revision`,
-    { details: { revision: asked, compactedRevision: compacted } },
+    `revision ${requested} was compacted: history is kept from revision ${compacted} on; read without a revision`,
+    { details: { revision: requested, compactedRevision: compacted } },
   );
 }
 
-function futureRevision(asked: Revision, newest: Revision): KvorumError {
+function futureRevision(requested: Revision, newest: Revision): KvorumError {
   return new KvorumError(
     'FUTURE_REVISION',
-    `revision ${asked} is in the future (the current revision is ${newest}): read without a revision, or wait for it`,
-    { details: { revision: asked, newestRevision: newest } },
+    `revision ${requested} is in the future (the current revision is ${newest}): read without a revision, or wait for it`,
+    { details: { revision: requested, newestRevision: newest } },
   );
 }

@@ -9,19 +9,19 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../commands.js';
-import type { Candidate, Layers } from '../layers.js';
-import type { Milestone } from '../records/milestones.js';
+import type { Candidate, Memtables } from '../memtables.js';
+import type { SkipLink } from '../records/skip-list.js';
 import { liveRange, tombstoneRange, versionKey, type Head, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
-import { decodeVersion, firstBack, nextBack, verified } from '../records/version-record.js';
-import { unreadable } from './reads.js';
+import { decodeVersion, firstLinkBack, nextLinkBack, verified } from '../records/version-record.js';
+import { revisionError } from './reads.js';
 
 /**
  * Paces a read. Called between slices and before any large read; `bytes` is the size of the versions that the
- * next slice reads. It must call `goOn` exactly once and asynchronously: without an error to continue, or
+ * next slice reads. It must call `proceed` exactly once and asynchronously: without an error to continue, or
  * with one to abort the read.
  */
-export type Pace = (goOn: Done, bytes: number) => void;
+export type Pace = (proceed: Done, bytes: number) => void;
 
 export interface ScanPlan {
   readonly span: KeySpan;
@@ -39,7 +39,7 @@ export interface ScanPlan {
 /** What a scan needs from the state machine. */
 export interface ScanSource {
   readonly store: OrderedStore;
-  readonly layers: Layers;
+  readonly memtables: Memtables;
   /** The newest revision that readers may see. */
   newestRevision(): Revision;
   /** The oldest readable revision. */
@@ -93,7 +93,7 @@ class Scan {
   private readonly visit: Visit;
   private readonly done: Done;
   /** The part of the span that remains to be fetched. */
-  private left: KeySpan;
+  private remaining: KeySpan;
   private candidates: readonly Candidate[] = [];
   private position = 0;
   private finished = false;
@@ -103,50 +103,50 @@ class Scan {
     this.plan = plan;
     this.visit = visit;
     this.done = done;
-    this.left = plan.span;
+    this.remaining = plan.span;
   }
 
   begin(): void {
-    const refusal = this.refusal();
-    if (refusal !== undefined || isEmpty(this.left)) {
+    const rejection = this.rejection();
+    if (rejection !== undefined || isEmpty(this.remaining)) {
       // Go through the store so that the callback is asynchronous here too.
-      this.source.store.fetchMany([], (error) => this.finish(error ?? refusal));
+      this.source.store.fetchMany([], (error) => this.finish(error ?? rejection));
       return;
     }
-    if (isOneKey(this.left)) this.pause(() => this.lookUp());
+    if (isOneKey(this.remaining)) this.pause(() => this.lookUp());
     else this.fetchSlice();
   }
 
   /** Reads a single key like a point read. Its state is usually cached, and an iterator would cost more. */
   private lookUp(): void {
-    const { layers } = this.source;
-    const key = this.left.start;
-    const version = layers.versionInMemory(key);
-    const head = version ?? layers.head(key);
+    const { memtables } = this.source;
+    const key = this.remaining.start;
+    const version = memtables.versionInMemory(key);
+    const head = version ?? memtables.head(key);
     this.candidates = head === undefined ? [] : [{ key, head, version }];
-    this.left = nothing;
+    this.remaining = nothing;
     this.resolveBatch();
   }
 
   private fetchSlice(): void {
-    const { store, layers } = this.source;
+    const { store, memtables } = this.source;
     const { sliceKeys, reverse, revision } = this.plan;
-    const { start, end } = this.left;
-    const hold = layers.openHold();
+    const { start, end } = this.remaining;
+    const hold = memtables.openHold();
     // A key that existed at the revision may have only a tombstone in the store by now. Unflushed and future
     // deletions stay in the memtables while the hold is open. If they are the only ones after the revision,
     // skip the stored tombstones, which are numerous where keys churn, as under a lock.
-    const isWritten = revision + 1 < (layers.unwrittenFrom ?? Infinity);
+    const isWritten = revision + 1 < (memtables.unflushedFrom ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
     const merged = (
       error: Error | undefined,
       live: readonly StoreRecord[],
-      dead: readonly StoreRecord[],
+      deleted: readonly StoreRecord[],
     ): void => {
-      this.contained(() => {
-        if (error === undefined) this.merge(live, dead);
+      this.catchStoreErrors(() => {
+        if (error === undefined) this.merge(live, deleted);
       });
-      layers.closeHold(hold);
+      memtables.closeHold(hold);
       if (this.finished) return;
       if (error !== undefined) this.finish(error);
       else this.resume(() => this.resolveBatch());
@@ -154,18 +154,24 @@ class Scan {
     store.fetchRange(liveRange(start, end, sliceKeys, reverse), (error, live) => {
       if (error !== undefined || !tombstonesToo) return merged(error, live, []);
       const range = tombstoneRange(start, end, sliceKeys, reverse);
-      store.fetchRange(range, (failure, dead) => merged(failure, live, dead));
+      store.fetchRange(range, (failure, deleted) => merged(failure, live, deleted));
     });
   }
 
   private merge(live: readonly StoreRecord[], tombstones: readonly StoreRecord[]): void {
     const { sliceKeys, reverse } = this.plan;
-    const { left } = this;
-    const { covered, candidates } = this.source.layers.merge(left, sliceKeys, reverse, live, tombstones);
+    const { remaining } = this;
+    const { covered, candidates } = this.source.memtables.merge(
+      remaining,
+      sliceKeys,
+      reverse,
+      live,
+      tombstones,
+    );
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
-    if (reverse) this.left = { start: left.start, end: covered.start };
-    else this.left = covered.end === undefined ? nothing : { start: covered.end, end: left.end };
+    if (reverse) this.remaining = { start: remaining.start, end: covered.start };
+    else this.remaining = covered.end === undefined ? nothing : { start: covered.end, end: remaining.end };
   }
 
   private resolveBatch(): void {
@@ -188,7 +194,7 @@ class Scan {
       absent: false,
     };
     if (head.modRevision > this.plan.revision) {
-      const first = firstBack(head, this.plan.revision);
+      const first = firstLinkBack(head, this.plan.revision);
       if (version === undefined || first.revision !== head.modRevision) want(step, first);
       else this.take(step, version);
     } else if (head.deleted) {
@@ -204,7 +210,7 @@ class Scan {
   /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
   private take(step: Step, version: Version): void {
     if (version.modRevision > this.plan.revision) {
-      want(step, nextBack(version, this.plan.revision));
+      want(step, nextLinkBack(version, this.plan.revision));
       step.absent = step.wantedRevision === 0;
       return;
     }
@@ -218,12 +224,12 @@ class Scan {
     const newer = batch.filter(({ wantedRevision }) => wantedRevision > this.plan.revision);
     if (newer.length === 0) return this.readFrom(batch, 0);
     const chunk = newer.slice(0, this.fitting(newer));
-    const goOn = (): void => this.walkBack(batch);
+    const proceed = (): void => this.walkBack(batch);
     const bytes = bytesOf(chunk);
     this.pause(() => {
-      if (chunk.length > singleKeysMax) return this.fetchVersions(chunk, goOn);
+      if (chunk.length > singleKeysMax) return this.fetchVersions(chunk, proceed);
       this.readSingly(chunk, Math.max(bytes, unpacedBytesMax));
-      goOn();
+      proceed();
     }, bytes);
   }
 
@@ -246,16 +252,16 @@ class Scan {
         bytes += wantedBytes + key.length;
         if (reads > 0 && (reads >= singleReadsMax || bytes > bytesMax)) return;
         reads++;
-        this.accept(step, this.source.layers.version(key, wantedRevision, wantedSub));
+        this.accept(step, this.source.memtables.version(key, wantedRevision, wantedSub));
       }
     }
   }
 
-  private fetchVersions(steps: readonly Step[], goOn: () => void): void {
-    const { store, layers } = this.source;
+  private fetchVersions(steps: readonly Step[], proceed: () => void): void {
+    const { store, memtables } = this.source;
     const missing: Step[] = [];
     for (const step of steps) {
-      const version = layers.versionAtInMemory(step.wantedRevision, step.wantedSub);
+      const version = memtables.versionAtInMemory(step.wantedRevision, step.wantedSub);
       if (version === undefined) missing.push(step);
       else this.accept(step, version);
     }
@@ -266,7 +272,7 @@ class Scan {
         missing.forEach((step, i) => {
           this.accept(step, decodeVersion(values[i], step.key, step.wantedRevision, step.wantedSub));
         });
-        goOn();
+        proceed();
       });
     });
   }
@@ -276,7 +282,7 @@ class Scan {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.take(step, isCurrent ? verified(step.head, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
-    if (isCurrent && isOneKey(this.plan.span)) this.source.layers.keepFetched(version);
+    if (isCurrent && isOneKey(this.plan.span)) this.source.memtables.cacheFetched(version);
   }
 
   /** Reads the versions that the visitor needs, one bounded chunk at a time, and delivers them. */
@@ -315,7 +321,7 @@ class Scan {
     }
     if (to < batch.length) return this.readFrom(batch, to);
     const isDone = this.position >= this.candidates.length;
-    if (isDone && isEmpty(this.left)) return this.finish(undefined);
+    if (isDone && isEmpty(this.remaining)) return this.finish(undefined);
     this.pause(() => (isDone ? this.fetchSlice() : this.resolveBatch()));
   }
 
@@ -326,9 +332,9 @@ class Scan {
     }, bytes);
   }
 
-  private refusal(): KvorumError | undefined {
+  private rejection(): KvorumError | undefined {
     const { source, plan } = this;
-    return unreadable(plan.revision, source.newestRevision(), source.compactedRevision());
+    return revisionError(plan.revision, source.newestRevision(), source.compactedRevision());
   }
 
   /**
@@ -336,21 +342,21 @@ class Scan {
    * from what was just read.
    */
   private resume(work: () => void): void {
-    const refusal = this.refusal();
-    if (refusal === undefined) this.contained(work);
-    else this.finish(refusal);
+    const rejection = this.rejection();
+    if (rejection === undefined) this.catchStoreErrors(work);
+    else this.finish(rejection);
   }
 
   /**
    * A corrupt or failing store fails this read. Any other error is a bug or comes from the caller, and is
    * rethrown.
    */
-  private contained(work: () => void): void {
+  private catchStoreErrors(work: () => void): void {
     try {
       work();
     } catch (error) {
-      const isOfStore = KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');
-      if (this.finished || !isOfStore) throw error;
+      const isStoreError = KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');
+      if (this.finished || !isStoreError) throw error;
       this.finish(error);
     }
   }
@@ -362,7 +368,7 @@ class Scan {
   }
 }
 
-function want(step: Step, { revision, sub, valueBytes }: Milestone): void {
+function want(step: Step, { revision, sub, valueBytes }: SkipLink): void {
   step.wantedRevision = revision;
   step.wantedSub = sub;
   step.wantedBytes = valueBytes;

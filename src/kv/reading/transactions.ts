@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import {
   kvLimits,
   type Compare,
-  type KeptResult,
+  type CachedResult,
   type KeyRecord,
   type KeySpan,
   type RangeStep,
@@ -18,7 +18,7 @@ import {
 } from '../commands.js';
 import { numberHolds, valueHolds } from '../operations/transactions/compare.js';
 import { KeyCount } from '../operations/transactions/key-count.js';
-import { stampedBy } from '../operations/transactions/stamps.js';
+import { sequentialKeySpan } from '../operations/transactions/sequential-keys.js';
 import { isSpan, isWithin, stepsOn, type PlainStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { Heavy } from './reads.js';
@@ -42,9 +42,9 @@ export type ReadNow = (key: ByteString, revision: Revision) => KeyRecord | undef
 const pageRecordsMax = 1_000;
 
 /** Reads the step results of an executed transaction. Plain puts have none. */
-export function* readOutcome(
+export function* readStepResults(
   operation: TransactionOperation,
-  { revision, count, path = '' }: KeptResult,
+  { revision, count, path = '' }: CachedResult,
   readNow: ReadNow,
 ): Reading<StepResult[]> {
   // A transaction without writes has no revision of its own.
@@ -64,7 +64,7 @@ export function* readTransaction(
   const reach = function* ({ compare, success, failure }: TransactionOperation): Reading<void> {
     let holds = true;
     for (const one of compare) {
-      holds = yield* judge(reader, one, revision);
+      holds = yield* evaluate(reader, one, revision);
       if (!holds) break;
     }
     path += holds ? '\x01' : '\x00';
@@ -76,7 +76,7 @@ export function* readTransaction(
   return { path, results };
 }
 
-function* judge(reader: Reader, compare: Compare, revision: Revision): Reading<boolean> {
+function* evaluate(reader: Reader, compare: Compare, revision: Revision): Reading<boolean> {
   if (compare.kind === 'unchanged') {
     throw new KvorumError(
       'INVALID_ARGUMENT',
@@ -179,7 +179,7 @@ class Results {
   private readonly deleted = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
   /** For each prefix, the generated sequential keys not yet matched to a step. */
-  private readonly stamped = new Map<ByteString, IterableIterator<KeyRecord>>();
+  private readonly sequential = new Map<ByteString, IterableIterator<KeyRecord>>();
 
   constructor(before: Revision, after: Revision, reader: Reader) {
     this.before = before;
@@ -205,7 +205,7 @@ class Results {
         this.put.add(step.key);
         return { count: 0, more: false, records: yield* this.reader.key(step.key, this.after) };
       case 'putStamped':
-        return { count: 0, more: false, records: yield* this.made(step.prefix) };
+        return { count: 0, more: false, records: yield* this.nextSequential(step.prefix) };
       case 'delete': {
         const { key } = step;
         const count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.before, true)).length;
@@ -215,8 +215,8 @@ class Results {
       case 'deleteRange': {
         const { start, end } = step;
         const whole = { start, end, limit: Infinity, reverse: false, keysOnly: true };
-        const isThere = (key: ByteString) => !this.isDeleted(key);
-        const { records } = yield* this.reader.span(whole, this.before, isThere);
+        const isLive = (key: ByteString) => !this.isDeleted(key);
+        const { records } = yield* this.reader.span(whole, this.before, isLive);
         this.deletedSpans.push(step);
         return { count: records.length, more: false, records: [] };
       }
@@ -233,15 +233,20 @@ class Results {
   }
 
   /** The next sequential key that this revision generated for a prefix. */
-  private *made(prefix: ByteString): Reading<KeyRecord[]> {
-    let left = this.stamped.get(prefix);
+  private *nextSequential(prefix: ByteString): Reading<KeyRecord[]> {
+    let left = this.sequential.get(prefix);
     if (left === undefined) {
-      const span = { ...stampedBy(prefix, this.after), limit: Infinity, reverse: false, keysOnly: false };
+      const span = {
+        ...sequentialKeySpan(prefix, this.after),
+        limit: Infinity,
+        reverse: false,
+        keysOnly: false,
+      };
       const keyLength = prefix.length + kvLimits.stampBytes;
-      const isMade = (key: ByteString, { modRevision }: KeyRecord) =>
+      const isGenerated = (key: ByteString, { modRevision }: KeyRecord) =>
         key.length === keyLength && modRevision === this.after;
-      left = (yield* this.reader.span(span, this.after, isMade)).records.values();
-      this.stamped.set(prefix, left);
+      left = (yield* this.reader.span(span, this.after, isGenerated)).records.values();
+      this.sequential.set(prefix, left);
     }
     const { value: record } = left.next() as IteratorResult<KeyRecord, undefined>;
     if (record === undefined) return [];

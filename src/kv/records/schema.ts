@@ -5,7 +5,7 @@
 //                        M/applied are left over from an interrupted batch and will be rewritten unchanged
 //   G/<revision>         the versions superseded through that revision (records/superseded.ts)
 //   S/<session id>       one client session
-//   R/<revision>         a revision timestamp (tables/moments.ts)
+//   R/<revision>         a revision timestamp (tables/revision-times.ts)
 //   E/<lease id>         one lease; E/<lease id><key> is a key attached to it (tables/leases.ts)
 //   E/<0xff><page>       the deadlines of renewed leases (tables/deadline-pages.ts)
 //   C/members            the cluster membership (tables/configuration.ts)
@@ -28,12 +28,12 @@ import {
 } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
-import { milestoneCount, noMilestones, type Milestone } from './milestones.js';
-import { checkBytes, isSealed, sealRecord } from './record-check.js';
+import { milestoneCount, noSkipLinks, type SkipLink } from './skip-list.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import type { HistoryPrefix, StoreRange } from '../store.js';
 
 /**
- * Increment this, and the data directory's version (storage/folder/data-folder.ts), whenever the meaning of a
+ * Increment this, and the data directory's version (storage/data-dir/identity.ts), whenever the meaning of a
  * record changes. A store with a newer version is rejected.
  */
 const storeFormatVersion = 6;
@@ -60,8 +60,8 @@ export interface Head {
   readonly hashLow: number;
   /** The number of the key's versions and tombstones, including this one. */
   readonly historyLength: number;
-  /** Skip-list links to old versions (milestones.ts). Empty in a version read from `V/`. */
-  readonly milestones: readonly Milestone[];
+  /** Skip-list links to old versions (skip-list.ts). Empty in a version read from `V/`. */
+  readonly milestones: readonly SkipLink[];
 }
 
 /** One version of a key: the contents of a `V/` record. */
@@ -74,7 +74,7 @@ export interface Version extends Head {
   /** The length of the previous value, so the cost of reading it is known in advance. */
   readonly previousValueBytes: number;
   /** This version's skip-list links to earlier versions. */
-  readonly skips: readonly Milestone[];
+  readonly skips: readonly SkipLink[];
 }
 
 /** Describes the state that the store holds. Each hash (state-hash.ts) is two unsigned 32-bit words. */
@@ -107,23 +107,23 @@ export interface AppliedRecord {
  * The progress of garbage collection in a store. Tombstones and versions superseded through revision `done`
  * are gone. Those after `done` and through `begun` are either all gone or all present.
  */
-export interface RemovalRecord {
+export interface GcProgress {
   readonly begun: Revision;
   readonly done: Revision;
 }
 
 /** How much of a snapshot has been received, and the content hash of its live records so far. */
-export interface StagingRecord extends HistoryPlace {
+export interface StagingRecord extends HistoryPosition {
   readonly contentHigh: number;
   readonly contentLow: number;
   /** The garbage collection progress of the received history. */
-  readonly removal: RemovalRecord;
+  readonly removal: GcProgress;
   /** A lower bound of the compacted revision at the time the received records were written. */
   readonly compactedRevision: Revision;
 }
 
 /** A position in history: the record at (`revision`, `sub`). (0, 0) precedes the first record. */
-export interface HistoryPlace {
+export interface HistoryPosition {
   readonly revision: Revision;
   readonly sub: number;
 }
@@ -133,14 +133,14 @@ export const subMax = 0xffff_ffff;
 
 export const appliedKey: ByteString = 'M/applied';
 export const stagingKey: ByteString = 'M/staging';
-export const removalKey: ByteString = 'M/removal';
+export const gcProgressKey: ByteString = 'M/removal';
 
 export const metadataPrefix = 'M/';
 export const livePrefix = 'L/';
 export const tombstonePrefix = 'T/';
 export const versionPrefix: HistoryPrefix = 'V/';
 export const sessionPrefix = 'S/';
-export const momentPrefix = 'R/';
+export const revisionTimePrefix = 'R/';
 export const leasePrefix = 'E/';
 export const configurationPrefix = 'C/';
 export const supersededPrefix = 'G/';
@@ -155,11 +155,11 @@ const prefixLength = 2;
 const liveBytes = 56;
 const tombstoneBytes = 20;
 /** The encoded size of a milestone. */
-export const milestoneBytes = 16;
-const plainAppliedBytes = 72 + checkBytes;
-const appliedBytes = 88 + checkBytes;
-const stagingBytes = 48 + checkBytes;
-const removalBytes = 16 + checkBytes;
+export const skipLinkBytes = 16;
+const plainAppliedBytes = 72 + checksumBytes;
+const appliedBytes = 88 + checksumBytes;
+const stagingBytes = 48 + checksumBytes;
+const gcProgressBytes = 16 + checksumBytes;
 const versionKeyLength = 14;
 
 export function liveKey(key: ByteString): ByteString {
@@ -196,7 +196,7 @@ export function versionKey(revision: Revision, sub: number): ByteString {
 }
 
 /** The history position that a `V/` key encodes; `undefined` for any other key. */
-export function placeOf(storeKey: ByteString): HistoryPlace | undefined {
+export function positionOf(storeKey: ByteString): HistoryPosition | undefined {
   if (storeKey.length !== versionKeyLength || !storeKey.startsWith('V/')) return undefined;
   const high = wordOfKey(storeKey, 2);
   if (high > 0x1f_ffff) return undefined;
@@ -238,20 +238,24 @@ export function tombstoneRange(
 /**
  * The records under `prefix`, which ends in `/`, that follow the key `after`. Pass '' to start at the first.
  */
-export function folderRange(prefix: ByteString, after: ByteString, limit: number): StoreRange {
+export function prefixRange(prefix: ByteString, after: ByteString, limit: number): StoreRange {
   const start = after === '' ? prefix : `${after}\x00`;
   return { start, end: `${prefix.slice(0, -1)}0`, limit, reverse: false };
 }
 
 /** History after a position, through revision `through`. */
-export function historyAfter({ revision, sub }: HistoryPlace, through: Revision, limit: number): StoreRange {
+export function historyAfter(
+  { revision, sub }: HistoryPosition,
+  through: Revision,
+  limit: number,
+): StoreRange {
   const end = versionKey(through + 1, 0);
   return { start: `${versionKey(revision, sub)}\x00`, end, limit, reverse: false };
 }
 
 /** Like `historyAfter`, with a byte limit per page. Only an empty page marks the end. */
-export function historyPage(place: HistoryPlace, through: Revision): StoreRange {
-  return { ...historyAfter(place, through, historyPageRecords), bytesMax: historyPageBytes };
+export function historyPage(position: HistoryPosition, through: Revision): StoreRange {
+  return { ...historyAfter(position, through, historyPageRecords), bytesMax: historyPageBytes };
 }
 
 /** Decoding one page takes about two milliseconds. */
@@ -259,7 +263,7 @@ const historyPageRecords = 512;
 const historyPageBytes = 262_144;
 
 /** The last history record, or the last one at or before a position. */
-export function historyEnd(through: HistoryPlace | undefined): StoreRange {
+export function historyEnd(through: HistoryPosition | undefined): StoreRange {
   const end = through === undefined ? 'V0' : `${versionKey(through.revision, through.sub)}\x00`;
   return { start: 'V/', end, limit: 1, reverse: true };
 }
@@ -267,21 +271,21 @@ export function historyEnd(through: HistoryPlace | undefined): StoreRange {
 /** Finds the first record outside history, to test whether the store holds any state. */
 export const stateStart: StoreRange = { start: 'L/', end: 'V/', limit: 1, reverse: false };
 
-// Record encodings. All are big endian and end with a checksum (record-check.ts).
+// Record encodings. All are big endian and end with a checksum (checksum.ts).
 
 /**
  * u64 modRevision, u32 sub, u64 createRevision, u64 version, u64 leaseId, u32 valueBytes, 2 × u32 hash, u64
  * historyLength, milestones.
  */
 export function encodeLive(head: Head): Uint8Array {
-  const bytes = pooledBytes(headBytes(head) + checkBytes);
+  const bytes = pooledBytes(headBytes(head) + checksumBytes);
   writeHead(bytes, head, 0);
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** The number of bytes that `writeHead` writes. */
 export function headBytes({ milestones }: Head): number {
-  return liveBytes + milestoneBytes * milestones.length;
+  return liveBytes + skipLinkBytes * milestones.length;
 }
 
 /** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
@@ -295,7 +299,7 @@ export function writeHead(target: Buffer, head: Head, at: number): void {
   writeWord(target, head.hashHigh, at + 40);
   writeWord(target, head.hashLow, at + 44);
   writeNumber(target, head.historyLength, at + 48);
-  writeMilestones(target, head.milestones, at + liveBytes);
+  writeSkipLinks(target, head.milestones, at + liveBytes);
 }
 
 /** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
@@ -313,7 +317,7 @@ export function readHead(source: Buffer, at: number): Head {
     hashHigh: signedWordAt(source, at + 40),
     hashLow: signedWordAt(source, at + 44),
     historyLength,
-    milestones: readMilestones(source, milestoneCount(historyLength), at + liveBytes, livePrefix),
+    milestones: readSkipLinks(source, milestoneCount(historyLength), at + liveBytes, livePrefix),
   };
 }
 
@@ -338,12 +342,12 @@ export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
 
 /** u64 modRevision, u32 sub, u64 historyLength, milestones. */
 export function encodeTombstone(head: Head): Uint8Array {
-  const bytes = Buffer.allocUnsafe(tombstoneBytes + milestoneBytes * head.milestones.length + checkBytes);
+  const bytes = Buffer.allocUnsafe(tombstoneBytes + skipLinkBytes * head.milestones.length + checksumBytes);
   writeNumber(bytes, head.modRevision, 0);
   bytes.writeUInt32BE(head.sub, 8);
   writeNumber(bytes, head.historyLength, 12);
-  writeMilestones(bytes, head.milestones, tombstoneBytes);
-  return sealRecord(bytes);
+  writeSkipLinks(bytes, head.milestones, tombstoneBytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
@@ -366,26 +370,26 @@ export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head 
 }
 
 /** Each as u64 revision, u32 sub, u32 valueBytes. */
-export function writeMilestones(target: Buffer, milestones: readonly Milestone[], offset: number): void {
+export function writeSkipLinks(target: Buffer, milestones: readonly SkipLink[], offset: number): void {
   let at = offset;
   for (const { revision, sub, valueBytes } of milestones) {
     writeNumber(target, revision, at);
     writeWord(target, sub, at + 8);
     writeWord(target, valueBytes, at + 12);
-    at += milestoneBytes;
+    at += skipLinkBytes;
   }
 }
 
 /** Throws CORRUPT for a revision of 2^53 or more. */
-export function readMilestones(
+export function readSkipLinks(
   source: Buffer,
   count: number,
   offset: number,
   storeKey: ByteString,
-): readonly Milestone[] {
-  if (count === 0) return noMilestones;
-  const milestones: Milestone[] = [];
-  for (let at = offset; milestones.length < count; at += milestoneBytes) {
+): readonly SkipLink[] {
+  if (count === 0) return noSkipLinks;
+  const milestones: SkipLink[] = [];
+  for (let at = offset; milestones.length < count; at += skipLinkBytes) {
     const revision = readNumber(source, at, storeKey);
     milestones.push({ revision, sub: wordAt(source, at + 8), valueBytes: wordAt(source, at + 12) });
   }
@@ -400,40 +404,40 @@ function readHistory(
   fixedBytes: number,
   storeKey: ByteString,
 ): Pick<Head, 'historyLength' | 'milestones'> {
-  const leastBytes = fixedBytes + checkBytes;
+  const leastBytes = fixedBytes + checksumBytes;
   if (bytes.length < leastBytes) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);
   }
-  if (!isSealed(bytes)) throw rotten(storeKey);
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const historyLength = readNumber(bytes, fixedBytes - 8, storeKey);
   const count = milestoneCount(historyLength);
-  const recordBytes = leastBytes + milestoneBytes * count;
+  const recordBytes = leastBytes + skipLinkBytes * count;
   if (bytes.length !== recordBytes) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
   }
-  return { historyLength, milestones: readMilestones(bytes, count, fixedBytes, storeKey) };
+  return { historyLength, milestones: readSkipLinks(bytes, count, fixedBytes, storeKey) };
 }
 
 /** u64 begun, u64 done. */
-export function encodeRemoval({ begun, done }: RemovalRecord): Uint8Array {
-  const bytes = Buffer.allocUnsafe(removalBytes);
+export function encodeGcProgress({ begun, done }: GcProgress): Uint8Array {
+  const bytes = Buffer.allocUnsafe(gcProgressBytes);
   writeNumber(bytes, begun, 0);
   writeNumber(bytes, done, 8);
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** A missing record means that nothing was removed. Throws CORRUPT. */
-export function decodeRemoval(record: Uint8Array | undefined): RemovalRecord {
-  if (record === undefined) return nothingRemoved;
+export function decodeGcProgress(record: Uint8Array | undefined): GcProgress {
+  if (record === undefined) return noGcProgress;
   const bytes = asBuffer(record);
-  if (bytes.length !== removalBytes) {
-    throw corrupt(removalKey, `has ${bytes.length} bytes, not ${removalBytes}`);
+  if (bytes.length !== gcProgressBytes) {
+    throw corrupt(gcProgressKey, `has ${bytes.length} bytes, not ${gcProgressBytes}`);
   }
-  if (!isSealed(bytes)) throw rotten(removalKey);
-  return { begun: readNumber(bytes, 0, removalKey), done: readNumber(bytes, 8, removalKey) };
+  if (!hasValidChecksum(bytes)) throw checksumError(gcProgressKey);
+  return { begun: readNumber(bytes, 0, gcProgressKey), done: readNumber(bytes, 8, gcProgressKey) };
 }
 
-export const nothingRemoved: RemovalRecord = { begun: 0, done: 0 };
+export const noGcProgress: GcProgress = { begun: 0, done: 0 };
 
 /**
  * u32 format, u64 revision, u32 sub, 2 × u32 content hash, 3 × u64: removal begun, done, compactedRevision.
@@ -448,7 +452,7 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
   writeNumber(bytes, record.removal.begun, 24);
   writeNumber(bytes, record.removal.done, 32);
   writeNumber(bytes, record.compactedRevision, 40);
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /**
@@ -457,7 +461,11 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
  */
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);
-  if (bytes.length !== stagingBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !isSealed(bytes)) {
+  if (
+    bytes.length !== stagingBytes ||
+    bytes.readUInt32BE(0) !== storeFormatVersion ||
+    !hasValidChecksum(bytes)
+  ) {
     throw corrupt(stagingKey, `is not a valid record of store format ${storeFormatVersion}`);
   }
   return {
@@ -496,7 +504,7 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
     writeNumber(bytes, record.compactedRevision, 72);
     writeNumber(bytes, record.supersededBytes, 80);
   }
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT, also when a newer version of kvorum wrote it. */
@@ -505,7 +513,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   if (bytes.length < 4) throw corrupt(appliedKey, `has only ${bytes.length} bytes`);
   const version = bytes.readUInt32BE(0);
   // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
-  if (version > storeFormatVersion && isSealed(bytes)) {
+  if (version > storeFormatVersion && hasValidChecksum(bytes)) {
     throw new KvorumError(
       'CORRUPT',
       `the store has store format ${version}; this version of kvorum reads ${storeFormatVersion}: use a newer kvorum`,
@@ -514,7 +522,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
       },
     );
   }
-  if (!isSealed(bytes)) throw rotten(appliedKey);
+  if (!hasValidChecksum(bytes)) throw checksumError(appliedKey);
   const isPlain = version === plainFormatVersion;
   const bytesExpected = isPlain ? plainAppliedBytes : appliedBytes;
   if ((!isPlain && version !== storeFormatVersion) || bytes.length !== bytesExpected) {
@@ -546,13 +554,13 @@ export function readNumber(source: Buffer, offset: number, storeKey: ByteString)
 }
 
 /** The error for a well-formed record whose checksum does not match. */
-export function rotten(storeKey: ByteString): KvorumError {
+export function checksumError(storeKey: ByteString): KvorumError {
   return corrupt(storeKey, 'does not match its checksum');
 }
 
 /**
  * The `CORRUPT` error for a store record. From `details.record` the server knows that the store is corrupt
- * (storage/folder/damage.ts), and adds recovery advice.
+ * (storage/data-dir/corruption-marker.ts), and adds recovery advice.
  */
 export function corrupt(storeKey: ByteString, what: string): KvorumError {
   const name = JSON.stringify(storeKey.slice(0, 100));

@@ -3,11 +3,18 @@
 
 import { asBuffer, writeNumber, writeWord, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
-import { checkBytes, isSealed, sealRecord } from './record-check.js';
-import { corrupt, readNumber, rotten, supersededPrefix, versionKey, type HistoryPlace } from './schema.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
+import {
+  corrupt,
+  readNumber,
+  checksumError,
+  supersededPrefix,
+  versionKey,
+  type HistoryPosition,
+} from './schema.js';
 
 /** A version or deletion, and the position that it superseded: (0, 0) if none. */
-export interface Superseding extends HistoryPlace {
+export interface Superseding extends HistoryPosition {
   readonly deleted: boolean;
   readonly previousRevision: Revision;
   readonly previousSub: number;
@@ -31,7 +38,7 @@ export function supersededKey(last: Revision): ByteString {
 }
 
 export function encodeSuperseded({ first, last, versions }: SupersededRecord): Uint8Array {
-  const bytes = Buffer.allocUnsafe(headerBytes + versionBytes * versions.length + checkBytes);
+  const bytes = Buffer.allocUnsafe(headerBytes + versionBytes * versions.length + checksumBytes);
   writeNumber(bytes, first, 0);
   writeNumber(bytes, last, 8);
   let at = headerBytes;
@@ -43,17 +50,17 @@ export function encodeSuperseded({ first, last, versions }: SupersededRecord): U
     writeWord(bytes, previousSub, at + 21);
     at += versionBytes;
   }
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. */
 export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): SupersededRecord {
   const bytes = asBuffer(record);
-  const end = bytes.length - checkBytes;
+  const end = bytes.length - checksumBytes;
   if (end < headerBytes || (end - headerBytes) % versionBytes !== 0) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, which is not a valid length`);
   }
-  if (!isSealed(bytes)) throw rotten(storeKey);
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const versions: Superseding[] = [];
   for (let at = headerBytes; at < end; at += versionBytes) {
     versions.push({

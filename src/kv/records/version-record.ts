@@ -15,15 +15,15 @@ import {
 } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
-import { checkBytes, checkOfVersion } from './record-check.js';
-import { farthestAfter, milestonesAfter, noMilestones, skipCount, type Milestone } from './milestones.js';
+import { checksumBytes, checksumOfVersion } from './checksum.js';
+import { farthestAfter, milestonesAfter, noSkipLinks, skipCount, type SkipLink } from './skip-list.js';
 import {
   corrupt,
-  milestoneBytes,
-  readMilestones,
+  skipLinkBytes,
+  readSkipLinks,
   versionKey,
   versionPrefix,
-  writeMilestones,
+  writeSkipLinks,
   type Head,
   type Version,
 } from './schema.js';
@@ -40,8 +40,8 @@ import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 const kindPut = 1;
 const kindDelete = 2;
 /** Length of a record without key, skips and value. */
-const versionHeaderBytes = 51 + checkBytes;
-const versionCheckOffset = 51;
+const versionHeaderBytes = 51 + checksumBytes;
+const versionChecksumOffset = 51;
 const noBytes = Buffer.alloc(0);
 
 /** The key has at most 65,535 bytes, which `kvLimits` guarantees. The value is copied. */
@@ -52,7 +52,7 @@ export function encodeVersion(version: Version): Uint8Array {
 }
 
 export function versionRecordBytes({ key, skips, value }: Version): number {
-  return versionHeaderBytes + key.length + milestoneBytes * skips.length + value.length;
+  return versionHeaderBytes + key.length + skipLinkBytes * skips.length + value.length;
 }
 
 /** Like `encodeVersion`, into an existing buffer. */
@@ -67,10 +67,10 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
   target.writeUInt16BE(key.length, at + 37);
   writeWord(target, version.previousValueBytes, at + 39);
   writeNumber(target, version.historyLength, at + 43);
-  writeWord(target, checkOfVersion(version), at + versionCheckOffset);
+  writeWord(target, checksumOfVersion(version), at + versionChecksumOffset);
   const skipsAt = writeByteString(target, at + versionHeaderBytes, key);
-  writeMilestones(target, skips, skipsAt);
-  if (value.length > 0) target.set(value, skipsAt + milestoneBytes * skips.length);
+  writeSkipLinks(target, skips, skipsAt);
+  if (value.length > 0) target.set(value, skipsAt + skipLinkBytes * skips.length);
 }
 
 /**
@@ -80,8 +80,8 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
 export function readVersion(source: Buffer, at: number, head: Head): Version {
   const { historyLength, valueBytes } = head;
   const skipsAt = at + versionHeaderBytes + source.readUInt16BE(at + 37);
-  const skips = readMilestones(source, skipCount(historyLength), skipsAt, versionPrefix);
-  const valueAt = skipsAt + milestoneBytes * skips.length;
+  const skips = readSkipLinks(source, skipCount(historyLength), skipsAt, versionPrefix);
+  const valueAt = skipsAt + skipLinkBytes * skips.length;
   return {
     deleted: head.deleted,
     modRevision: head.modRevision,
@@ -126,7 +126,7 @@ export function decodeVersion(
   const skipsOffset = versionHeaderBytes + bytes.readUInt16BE(37);
   const historyLength = numberAt(bytes, 43);
   const skipsCount = skipCount(historyLength);
-  const valueOffset = skipsOffset + milestoneBytes * skipsCount;
+  const valueOffset = skipsOffset + skipLinkBytes * skipsCount;
   const isKnown = (kind === kindPut || kind === kindDelete) && valueOffset <= bytes.length;
   if (!isKnown) throw malformedVersion(record, revision, sub);
   const key = bytes.toString('latin1', versionHeaderBytes, skipsOffset);
@@ -143,9 +143,7 @@ export function decodeVersion(
   const version = numberAt(bytes, 21);
   const leaseId = numberAt(bytes, 29);
   const skips =
-    skipsCount === 0
-      ? noMilestones
-      : readMilestones(bytes, skipsCount, skipsOffset, versionKey(revision, sub));
+    skipsCount === 0 ? noSkipLinks : readSkipLinks(bytes, skipsCount, skipsOffset, versionKey(revision, sub));
   const hash = deleted
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, leaseId);
@@ -161,7 +159,7 @@ export function decodeVersion(
     hashHigh: hash[0],
     hashLow: hash[1],
     historyLength,
-    milestones: noMilestones,
+    milestones: noSkipLinks,
     key,
     value,
     previousRevision,
@@ -170,7 +168,7 @@ export function decodeVersion(
     skips,
   };
   const isEmpty = createRevision + version + leaseId + value.length === 0;
-  if (signedWordAt(bytes, versionCheckOffset) !== checkOfVersion(found) || (deleted && !isEmpty)) {
+  if (signedWordAt(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)) {
     const name = JSON.stringify(key.slice(0, 100));
     throw corrupt(versionKey(revision, sub), `of key ${name} does not match its checksum`);
   }
@@ -194,17 +192,17 @@ export function verified(head: Head, version: Version): Version {
 }
 
 /** Returns `version` as the new head of a key that had these milestones. */
-export function newestOf(version: Version, milestones: readonly Milestone[]): Version {
+export function newestOf(version: Version, milestones: readonly SkipLink[]): Version {
   const { historyLength, modRevision, sub, valueBytes } = version;
   const after = milestonesAfter(historyLength, milestones, modRevision, sub, valueBytes);
-  return after === noMilestones ? version : { ...version, milestones: after };
+  return after === noSkipLinks ? version : { ...version, milestones: after };
 }
 
 /**
  * The first position to read when looking for a key's version at `revision`, given a newer head. A link with
  * value length 0 may be a tombstone.
  */
-export function firstBack(head: Head, revision: Revision): Milestone {
+export function firstLinkBack(head: Head, revision: Revision): SkipLink {
   const { modRevision, sub, valueBytes } = head;
   return farthestAfter(head.milestones, revision) ?? { revision: modRevision, sub, valueBytes };
 }
@@ -213,16 +211,16 @@ export function firstBack(head: Head, revision: Revision): Milestone {
  * The next position to read after `version`, which is newer than `revision`. Revision 0 means that the key
  * did not exist then. The tombstone before a creation is not read, because compaction may have removed it.
  */
-export function nextBack(version: Version, revision: Revision): Milestone {
+export function nextLinkBack(version: Version, revision: Revision): SkipLink {
   const { previousRevision, previousSub, previousValueBytes } = version;
   const skip = farthestAfter(version.skips, revision);
   if (skip !== undefined) return skip;
   const isCreation = !version.deleted && version.createRevision === version.modRevision;
-  if (isCreation && previousRevision <= revision) return nowhere;
+  if (isCreation && previousRevision <= revision) return noVersion;
   return { revision: previousRevision, sub: previousSub, valueBytes: previousValueBytes };
 }
 
-const nowhere: Milestone = { revision: 0, sub: 0, valueBytes: 0 };
+const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
 
 /** The client-visible fields of a version. */
 export function toRecord(version: Version): KeyRecord {

@@ -7,7 +7,7 @@ import { checkKnownLevel, type Software } from '../format-level.js';
 import { tablePrefixes, viewOfIdleStore } from '../pinned-view.js';
 import { failureOf } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
-import { versionKey, type RemovalRecord, type Version } from '../records/schema.js';
+import { versionKey, type GcProgress, type Version } from '../records/schema.js';
 import { CurrentVersions } from './current-versions.js';
 import type { OrderedStore, StoreOperation, StoreRecord, StoreView } from '../store.js';
 import type { TableKinds } from '../tables/index.js';
@@ -71,7 +71,7 @@ class Copy {
   }
 
   /** Decides what history the target will lack. */
-  private planRemoval({ applied: { compactedRevision }, removal }: ViewState): RemovalRecord {
+  private planRemoval({ applied: { compactedRevision }, removal }: ViewState): GcProgress {
     if (!this.plan.dropsCompacted || compactedRevision === 0) return removal;
     const current = new CurrentVersions(this.view, compactedRevision);
     this.compacted = { end: versionKey(compactedRevision + 1, 0), current };

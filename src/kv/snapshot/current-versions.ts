@@ -8,7 +8,7 @@ import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
 import { failureOf } from '../records/failure.js';
-import { farthestAfter } from '../records/milestones.js';
+import { farthestAfter } from '../records/skip-list.js';
 import {
   appliedKey,
   corrupt,
@@ -21,10 +21,10 @@ import {
   tombstoneKey,
   versionKey,
   type Head,
-  type HistoryPlace,
+  type HistoryPosition,
   type Version,
 } from '../records/schema.js';
-import { decodeVersion, firstBack } from '../records/version-record.js';
+import { decodeVersion, firstLinkBack } from '../records/version-record.js';
 import { recordKinds } from '../record-kinds.js';
 import type { StoreView } from '../store.js';
 
@@ -40,7 +40,7 @@ export class CurrentVersions {
   private readonly revision: Revision;
   /** Store keys of the versions that were current at the revision, and whose key was deleted by `scanned`. */
   private readonly deletedLater = new Set<ByteString>();
-  private scanned: HistoryPlace;
+  private scanned: HistoryPosition;
   private tickBytes = 0;
 
   /** All history after `revision` must stay in the store. */
@@ -77,7 +77,7 @@ export class CurrentVersions {
     const head = this.headOf(key);
     if (head === undefined) return 0;
     if (head.modRevision <= this.revision) return head.modRevision;
-    const { revision } = this.walkBack(key, firstBack(head, this.revision));
+    const { revision } = this.walkBack(key, firstLinkBack(head, this.revision));
     return revision === 0 ? 'cut' : revision;
   }
 
@@ -96,15 +96,15 @@ export class CurrentVersions {
   }
 
   /** The first place at or below the pinned revision on a key's chain; revision 0 where the chain ends before. */
-  private walkBack(key: ByteString, from: HistoryPlace): HistoryPlace {
-    let place = from;
-    while (place.revision > this.revision) {
-      const record = this.view.getLatest(versionKey(place.revision, place.sub));
-      const version = decodeVersion(record, key, place.revision, place.sub);
+  private walkBack(key: ByteString, from: HistoryPosition): HistoryPosition {
+    let position = from;
+    while (position.revision > this.revision) {
+      const record = this.view.getLatest(versionKey(position.revision, position.sub));
+      const version = decodeVersion(record, key, position.revision, position.sub);
       this.tickBytes += readCostBytes + key.length + version.valueBytes;
-      place = farthestAfter(version.skips, this.revision) ?? previousPlace(version);
+      position = farthestAfter(version.skips, this.revision) ?? previousPosition(version);
     }
-    return place;
+    return position;
   }
 
   /** Reads history up to the store's compacted revision: only a deletion up to there can have cut a chain. */
@@ -134,7 +134,7 @@ export class CurrentVersions {
   private noteIfDeletion(version: Version): void {
     this.scanned = { revision: version.modRevision, sub: version.sub };
     if (!version.deleted) return;
-    const { revision, sub } = this.walkBack(version.key, previousPlace(version));
+    const { revision, sub } = this.walkBack(version.key, previousPosition(version));
     if (revision !== 0) this.deletedLater.add(versionKey(revision, sub));
     if (this.deletedLater.size <= deletedLaterMax) return;
     const message = `more than ${deletedLaterMax} keys were deleted and compacted during the backup; retry it`;
@@ -156,6 +156,6 @@ export class CurrentVersions {
   }
 }
 
-function previousPlace({ previousRevision, previousSub }: Version): HistoryPlace {
+function previousPosition({ previousRevision, previousSub }: Version): HistoryPosition {
   return { revision: previousRevision, sub: previousSub };
 }

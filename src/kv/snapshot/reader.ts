@@ -7,16 +7,16 @@ import type { Done } from '../../base/env.js';
 import type { Revision } from '../commands.js';
 import {
   appliedKey,
-  decodeRemoval,
-  removalKey,
+  decodeGcProgress,
+  gcProgressKey,
   corrupt,
   decodeApplied,
-  folderRange,
+  prefixRange,
   historyAfter,
-  placeOf,
+  positionOf,
   type AppliedRecord,
-  type HistoryPlace,
-  type RemovalRecord,
+  type HistoryPosition,
+  type GcProgress,
 } from '../records/schema.js';
 import { failureOf } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
@@ -30,7 +30,7 @@ export interface ViewState {
   /** The encoded applied record, as it is sent. */
   readonly record: StoreRecord;
   /** The garbage collection progress of the view's history. */
-  readonly removal: RemovalRecord;
+  readonly removal: GcProgress;
 }
 
 export interface ChunkLimits {
@@ -46,9 +46,9 @@ export class SnapshotReader {
   private readonly view: StoreView;
   private readonly limits: ChunkLimits;
   /** Read and not yet taken, ascending. */
-  private waiting: StoreRecord[] = [];
-  private waitingBytes = 0;
-  private place: HistoryPlace = { revision: 0, sub: 0 };
+  private buffered: StoreRecord[] = [];
+  private bufferedBytes = 0;
+  private position: HistoryPosition = { revision: 0, sub: 0 };
   /** The view's revision. Later history is not part of the snapshot. */
   private revision: Revision | undefined;
   private part: 'history' | 'tables' = 'history';
@@ -67,7 +67,7 @@ export class SnapshotReader {
 
   /** Bytes of keys and values read and not yet taken. */
   get bytesHeld(): number {
-    return this.waitingBytes;
+    return this.bufferedBytes;
   }
 
   /** Reads the view's metadata. Fails with `CORRUPT` if the applied record is missing or corrupt. */
@@ -78,9 +78,9 @@ export class SnapshotReader {
     });
   }
 
-  /** Starts reading history after `place`. Call after `readApplied` and before the first `fill`. */
-  beginHistory(place: HistoryPlace): void {
-    this.place = place;
+  /** Starts reading history after `position`. Call after `readApplied` and before the first `fill`. */
+  beginHistory(position: HistoryPosition): void {
+    this.position = position;
   }
 
   /** Starts reading the tables. History must have ended. */
@@ -93,19 +93,19 @@ export class SnapshotReader {
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
   take(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
-    const isFull = this.waitingBytes >= bytesMax || this.waiting.length >= recordsMax;
+    const isFull = this.bufferedBytes >= bytesMax || this.buffered.length >= recordsMax;
     if (!isFull && !this.atEnd) return 'fill';
-    if (this.waiting.length === 0) return 'end';
+    if (this.buffered.length === 0) return 'end';
     let count = 0;
     let bytes = 0;
-    for (const record of this.waiting) {
+    for (const record of this.buffered) {
       const next = bytes + bytesOf(record);
       if (count > 0 && (next > bytesMax || count >= recordsMax)) break;
       bytes = next;
       count++;
     }
-    this.waitingBytes -= bytes;
-    return this.waiting.splice(0, count);
+    this.bufferedBytes -= bytes;
+    return this.buffered.splice(0, count);
   }
 
   /**
@@ -118,29 +118,29 @@ export class SnapshotReader {
     this.view.fetchRange(this.nextRange(), (error, records) => {
       this.fetching = false;
       if (error !== undefined) return done(error);
-      const damage = failureOf(() => this.checkAll(records));
-      if (damage !== undefined) return done(damage);
-      this.hold(records);
-      this.goOn(records);
+      const corruption = failureOf(() => this.checkAll(records));
+      if (corruption !== undefined) return done(corruption);
+      this.buffer(records);
+      this.advance(records);
       done(undefined);
     });
   }
 
   close(): void {
-    this.waiting = [];
-    this.waitingBytes = 0;
+    this.buffered = [];
+    this.bufferedBytes = 0;
     this.view.close();
   }
 
   /** The range that completes the next chunk. Valid only after `take` returned `'fill'`. */
   private nextRange(): StoreRange {
-    const limit = this.limits.recordsMax - this.waiting.length;
-    const bytesMax = Math.min(this.limits.bytesMax - this.waitingBytes, pageBytesMax);
+    const limit = this.limits.recordsMax - this.buffered.length;
+    const bytesMax = Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);
     if (this.part === 'tables') {
-      return { ...folderRange(this.kind().record.keys, this.lastKey, limit), bytesMax };
+      return { ...prefixRange(this.kind().record.keys, this.lastKey, limit), bytesMax };
     }
     const through = defined(this.revision, 'the revision of the view');
-    return { ...historyAfter(this.place, through, limit), bytesMax };
+    return { ...historyAfter(this.position, through, limit), bytesMax };
   }
 
   private kind(): TableKind {
@@ -148,11 +148,11 @@ export class SnapshotReader {
   }
 
   /** Advances the read position past a page. */
-  private goOn(records: readonly StoreRecord[]): void {
+  private advance(records: readonly StoreRecord[]): void {
     const last = records.at(-1);
     if (this.part === 'history') {
       if (last === undefined) this.atEnd = true;
-      else this.place = defined(placeOf(last.key), 'the position of a history record');
+      else this.position = defined(positionOf(last.key), 'the position of a history record');
     } else if (last === undefined) {
       this.tablePosition++;
       this.lastKey = '';
@@ -170,10 +170,10 @@ export class SnapshotReader {
     }
   }
 
-  private hold(records: readonly StoreRecord[]): void {
+  private buffer(records: readonly StoreRecord[]): void {
     for (const record of records) {
-      this.waiting.push(record);
-      this.waitingBytes += bytesOf(record);
+      this.buffered.push(record);
+      this.bufferedBytes += bytesOf(record);
     }
   }
 }
@@ -183,14 +183,14 @@ export function readViewState(
   view: StoreView,
   done: (error: Error | undefined, found: ViewState | undefined) => void,
 ): void {
-  const range: StoreRange = { start: appliedKey, end: `${removalKey}\x00`, limit: 2, reverse: false };
+  const range: StoreRange = { start: appliedKey, end: `${gcProgressKey}\x00`, limit: 2, reverse: false };
   view.fetchRange(range, (error, records) => {
     const record = records.find(({ key }) => key === appliedKey);
     if (error !== undefined) return done(error, undefined);
     if (record === undefined) return done(corrupt(appliedKey, 'is missing'), undefined);
     let found: ViewState | undefined;
     const failure = failureOf(() => {
-      const removal = decodeRemoval(records.find(({ key }) => key === removalKey)?.value);
+      const removal = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);
       found = { applied: decodeApplied(record.value), record, removal };
     });
     done(failure, found);

@@ -11,19 +11,19 @@ import {
   appliedKey,
   corrupt,
   decodeApplied,
-  decodeRemoval,
+  decodeGcProgress,
   decodeStaging,
   encodeStaging,
-  folderRange,
+  prefixRange,
   historyEnd,
   historyPage,
-  placeOf,
-  removalKey,
+  positionOf,
+  gcProgressKey,
   stagingKey,
   subMax,
   tombstoneRange,
-  type HistoryPlace,
-  type RemovalRecord,
+  type HistoryPosition,
+  type GcProgress,
   type StagingRecord,
 } from '../records/schema.js';
 import { SnapshotWriter } from './writer.js';
@@ -31,7 +31,7 @@ import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { orderedKinds, type TableKinds } from '../tables/index.js';
 import type { TableKind } from '../tables/table.js';
 
-const nothing: HistoryPlace = { revision: 0, sub: 0 };
+const nothing: HistoryPosition = { revision: 0, sub: 0 };
 
 /** Records deleted per batch. A session record can be 61 KB, and range reads include the values. */
 const pageRecords = 64;
@@ -39,7 +39,7 @@ const pageRecords = 64;
 /** Describes the snapshot that the store will receive. */
 export interface StagingPlan {
   /** The garbage collection progress of the incoming history. */
-  readonly removal: RemovalRecord;
+  readonly removal: GcProgress;
   readonly software: Software;
   readonly kinds: TableKinds;
 }
@@ -55,22 +55,22 @@ export function prepareStaging(
   plan: StagingPlan,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
-  store.fetchMany([stagingKey, appliedKey, removalKey], (error, [staging, applied, removal]) => {
+  store.fetchMany([stagingKey, appliedKey, gcProgressKey], (error, [staging, applied, removal]) => {
     if (error !== undefined) return done(error, undefined);
-    let told: Told | undefined;
+    let recorded: RecordedProgress | undefined;
     const failure = failureOf(() => {
-      told = toldBy(staging, applied, removal);
+      recorded = readProgress(staging, applied, removal);
     });
     if (failure !== undefined) return done(failure, undefined);
     // Ignore later records, which an interrupted batch left behind.
-    store.fetchRange(historyEnd(told), (rangeError, records) => {
+    store.fetchRange(historyEnd(recorded), (rangeError, records) => {
       if (rangeError !== undefined) return done(rangeError, undefined);
       let found: StagingRecord | undefined;
-      const damage = failureOf(() => {
-        found = borneOut(told, records[0], plan.removal);
+      const corruption = failureOf(() => {
+        found = verifyProgress(recorded, records[0], plan.removal);
       });
-      if (found === undefined) done(damage, undefined);
-      else if (!goesOn(found, plan.removal)) done(undefined, undefined);
+      if (found === undefined) done(corruption, undefined);
+      else if (!canResume(found, plan.removal)) done(undefined, undefined);
       else begin(store, found, plan, done);
     });
   });
@@ -80,7 +80,7 @@ export function prepareStaging(
  * A transfer can resume if both histories lack the same records, or all removed records precede the resume
  * position. Then no incoming record refers to one that is unexpectedly missing.
  */
-function goesOn({ revision, removal }: StagingRecord, { begun, done }: RemovalRecord): boolean {
+function canResume({ revision, removal }: StagingRecord, { begun, done }: GcProgress): boolean {
   const isSame = removal.begun === begun && removal.done === done && begun === done;
   return isSame || revision === 0 || Math.max(removal.begun, begun) < revision;
 }
@@ -95,11 +95,11 @@ function begin(
   const operations: StoreOperation[] = [
     { type: 'put', key: stagingKey, value: encodeStaging(staging) },
     { type: 'delete', key: appliedKey },
-    { type: 'delete', key: removalKey },
+    { type: 'delete', key: gcProgressKey },
   ];
   store.writeBatch(operations, (error) => {
     if (error !== undefined) return done(error, undefined);
-    removeBehind(store, staging, (leftError) => {
+    removeHistoryAfter(store, staging, (leftError) => {
       if (leftError !== undefined) return done(leftError, undefined);
       removeTables(store, [...orderedKinds(kinds)], (failure) => {
         if (failure !== undefined) return done(failure, undefined);
@@ -116,15 +116,15 @@ function begin(
  * The position through which the store claims to hold history. `isWhole` means through the end of that
  * revision.
  */
-interface Told extends StagingRecord {
+interface RecordedProgress extends StagingRecord {
   readonly isWhole: boolean;
 }
 
-function toldBy(
+function readProgress(
   staging: Uint8Array | undefined,
   applied: Uint8Array | undefined,
   removal: Uint8Array | undefined,
-): Told | undefined {
+): RecordedProgress | undefined {
   if (staging !== undefined) return { ...decodeStaging(staging), isWhole: false };
   if (applied === undefined) return undefined;
   // The snapshot was received in full, but the node stopped before installing it.
@@ -134,7 +134,7 @@ function toldBy(
     revision,
     sub: subMax,
     ...content,
-    removal: decodeRemoval(removal),
+    removal: decodeGcProgress(removal),
     compactedRevision,
     isWhole: true,
   };
@@ -144,35 +144,36 @@ function toldBy(
  * Checks the recorded position against `last`, the last history record, and throws CORRUPT if they disagree.
  * An empty store adopts `removal` from the incoming history.
  */
-function borneOut(
-  told: Told | undefined,
+function verifyProgress(
+  recorded: RecordedProgress | undefined,
   last: StoreRecord | undefined,
-  removal: RemovalRecord,
+  removal: GcProgress,
 ): StagingRecord {
-  const place = last === undefined ? nothing : placeOf(last.key);
-  if (place === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
+  const position = last === undefined ? nothing : positionOf(last.key);
+  if (position === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
   const empty = { ...nothing, contentHigh: 0, contentLow: 0, removal, compactedRevision: 0, isWhole: false };
-  const { isWhole, ...staging } = told === undefined || told.revision === 0 ? empty : told;
+  const { isWhole, ...staging } = recorded === undefined || recorded.revision === 0 ? empty : recorded;
   const { revision, sub } = staging;
-  if (revision === place.revision && (isWhole || sub === place.sub)) return { ...staging, sub: place.sub };
+  if (revision === position.revision && (isWhole || sub === position.sub))
+    return { ...staging, sub: position.sub };
   // The sender had garbage-collected the last records.
-  const isRemoved = sub === subMax && place.revision < revision && revision <= staging.removal.begun;
+  const isRemoved = sub === subMax && position.revision < revision && revision <= staging.removal.begun;
   if (isRemoved) return staging;
-  const there = `${place.revision}.${place.sub}`;
-  throw corrupt(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${there}`);
+  const actual = `${position.revision}.${position.sub}`;
+  throw corrupt(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${actual}`);
 }
 
 /**
  * Deletes the leftovers of an interrupted batch. They would otherwise remain if the next sender has collected
  * them.
  */
-function removeBehind(store: OrderedStore, place: HistoryPlace, done: Done): void {
-  store.fetchRange(historyPage(place, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
+function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done: Done): void {
+  store.fetchRange(historyPage(position, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
     if (error !== undefined || records.length === 0) return done(error);
     const operations = records.map(({ key }): StoreOperation => ({ type: 'delete', key }));
     store.writeBatch(operations, (writeError) => {
       if (writeError !== undefined) done(writeError);
-      else removeBehind(store, place, done);
+      else removeHistoryAfter(store, position, done);
     });
   });
 }
@@ -181,7 +182,7 @@ function removeBehind(store: OrderedStore, place: HistoryPlace, done: Done): voi
 function removeTables(store: OrderedStore, left: TableKind[], done: Done): void {
   const [kind] = left;
   if (kind === undefined) return done(undefined);
-  store.fetchRange(folderRange(kind.record.keys, '', pageRecords), (error, records) => {
+  store.fetchRange(prefixRange(kind.record.keys, '', pageRecords), (error, records) => {
     if (error !== undefined) return done(error);
     if (records.length === 0) {
       left.shift();

@@ -11,24 +11,24 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
-import { noMilestones, skipsOf, unknownMilestones, type Milestone } from '../records/milestones.js';
+import { noSkipLinks, skipsOf, unknownMilestones, type SkipLink } from '../records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
   decodeLive,
   decodeTombstone,
   encodeLive,
-  encodeRemoval,
+  encodeGcProgress,
   encodeStaging,
   encodeTombstone,
   liveKey,
-  placeOf,
-  removalKey,
+  positionOf,
+  gcProgressKey,
   stagingKey,
   tombstoneKey,
   type AppliedRecord,
   type Head,
-  type HistoryPlace,
+  type HistoryPosition,
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
@@ -46,7 +46,7 @@ export interface SnapshotEnd {
 }
 
 /** The pending changes of one call. They are discarded if any of its records is rejected. */
-interface Piece {
+interface PendingBatch {
   readonly changes: Map<ByteString, KeyChange>;
   readonly content: ContentHash;
   compactedRevision: Revision;
@@ -69,7 +69,7 @@ export class SnapshotWriter {
   private readonly kinds: readonly TableKind[];
   private readonly content = new ContentHash();
   private readonly tables = new ContentHash();
-  private through: HistoryPlace;
+  private through: HistoryPosition;
   private readonly removal: StagingRecord['removal'];
   /** A lower bound of the compacted revision at the time the received records were written. */
   private compactedRevision: Revision;
@@ -98,31 +98,31 @@ export class SnapshotWriter {
   }
 
   /** The position of the last history record received. */
-  get place(): HistoryPlace {
+  get position(): HistoryPosition {
     return this.through;
   }
 
-  /** Accepts `V/` records in ascending order, starting directly after `place`. */
+  /** Accepts `V/` records in ascending order, starting directly after `position`. */
   takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'history comes after the end of the snapshot');
-    if (this.lastOfTables !== undefined) throw refused(records[0]?.key ?? '', 'comes after tables');
+    if (this.lastOfTables !== undefined) throw unexpectedRecord(records[0]?.key ?? '', 'comes after tables');
     const operations: StoreOperation[] = [];
     const content = new ContentHash();
     content.set(this.content.high, this.content.low);
-    const piece: Piece = { changes: new Map(), content, compactedRevision: this.compactedRevision };
-    let place = this.through;
+    const pending: PendingBatch = { changes: new Map(), content, compactedRevision: this.compactedRevision };
+    let position = this.through;
     for (const { key, value } of records) {
-      const version = versionAfter(place, key, value, this.removal.begun);
-      place = { revision: version.modRevision, sub: version.sub };
-      this.change(piece, version, key);
+      const version = versionAfter(position, key, value, this.removal.begun);
+      position = { revision: version.modRevision, sub: version.sub };
+      this.change(pending, version, key);
       operations.push({ type: 'put', key, value });
     }
-    for (const [key, change] of piece.changes) {
+    for (const [key, change] of pending.changes) {
       pushHead(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
     }
-    this.through = place;
-    this.compactedRevision = piece.compactedRevision;
+    this.through = position;
+    this.compactedRevision = pending.compactedRevision;
     this.content.set(content.high, content.low);
     operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.staging()) });
     return operations;
@@ -136,9 +136,9 @@ export class SnapshotWriter {
     let last = this.lastOfTables ?? '';
     for (const { key, value } of records) {
       const kind = kindOf(this.kinds, key);
-      if (kind === undefined) throw refused(key, 'belongs to no table that this version knows');
-      if (key <= last) throw refused(key, 'is out of order: table records must be ascending');
-      wellFormed(key, () => kind.record.decode(key, value));
+      if (kind === undefined) throw unexpectedRecord(key, 'belongs to no table that this version knows');
+      if (key <= last) throw unexpectedRecord(key, 'is out of order: table records must be ascending');
+      decodeReceived(key, () => kind.record.decode(key, value));
       sum.add(...hashTableRecord(key, value));
       operations.push({ type: 'put', key, value });
       last = key;
@@ -156,9 +156,9 @@ export class SnapshotWriter {
   takeEnd(records: readonly StoreRecord[]): SnapshotEnd {
     const [record] = records;
     if (record === undefined || records.length !== 1 || record.key !== appliedKey) {
-      throw refused(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
+      throw unexpectedRecord(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
     }
-    const applied = wellFormed(appliedKey, () => decodeApplied(record.value));
+    const applied = decodeReceived(appliedKey, () => decodeApplied(record.value));
     checkKnownLevel(applied.formatLevel, this.software, 'the snapshot has');
     let what = 'content hash';
     let expected = hashHex(applied.contentHigh, applied.contentLow);
@@ -170,8 +170,8 @@ export class SnapshotWriter {
     }
     const { revision } = this.through;
     const isRaised = applied.revision > revision && mayEndGap(applied.revision);
-    const isWhole = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
-    if (!isWhole || expected !== found) {
+    const isComplete = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
+    if (!isComplete || expected !== found) {
       throw new KvorumError(
         'CORRUPT',
         `the snapshot at index ${applied.appliedIndex} was rejected: it declares revision ${applied.revision} and ${what} ${expected}, but its records have revision ${revision} and ${found}`,
@@ -181,7 +181,7 @@ export class SnapshotWriter {
     const compacted = Math.max(this.compactedRevision, this.removal.begun);
     if (applied.compactedRevision < compacted) {
       // This sender lags behind an earlier sender of the history.
-      throw refused(
+      throw unexpectedRecord(
         appliedKey,
         `is compacted through ${applied.compactedRevision}, but the history already received is compacted through ${compacted}`,
       );
@@ -192,7 +192,7 @@ export class SnapshotWriter {
       { type: 'put', key: appliedKey, value: record.value },
     ];
     if (this.removal.begun > 0) {
-      operations.push({ type: 'put', key: removalKey, value: encodeRemoval(this.removal) });
+      operations.push({ type: 'put', key: gcProgressKey, value: encodeGcProgress(this.removal) });
     }
     return { applied, operations };
   }
@@ -214,16 +214,16 @@ export class SnapshotWriter {
   }
 
   /** Makes `version` the head of its key and updates the content hash. */
-  private change(piece: Piece, version: Version, storeKey: ByteString): void {
-    const { changes, content } = piece;
+  private change(pending: PendingBatch, version: Version, storeKey: ByteString): void {
+    const { changes, content } = pending;
     const { key, deleted, historyLength } = version;
     const known = changes.get(key);
     const before = known === undefined ? this.storedHead(version) : known.before;
     const replaced = known === undefined ? before : known.head;
-    const milestones = this.milestonesBefore(piece, version, replaced);
+    const milestones = this.milestonesBefore(pending, version, replaced);
     const isContinued =
       milestones !== undefined &&
-      this.isSameWay(version.skips, skipsOf(historyLength, milestones)) &&
+      this.hasSameLinks(version.skips, skipsOf(historyLength, milestones)) &&
       !(deleted && (replaced === undefined || replaced.deleted));
     if (!isContinued) {
       const from = `${version.previousRevision}.${version.previousSub}`;
@@ -244,18 +244,18 @@ export class SnapshotWriter {
    * that head and compaction does not explain the difference.
    */
   private milestonesBefore(
-    piece: Piece,
+    pending: PendingBatch,
     version: Version,
     replaced: Head | undefined,
-  ): readonly Milestone[] | undefined {
+  ): readonly SkipLink[] | undefined {
     const { previousRevision, previousSub, previousValueBytes, historyLength } = version;
     if (previousRevision === 0) {
       if (historyLength !== 1 || previousSub !== 0 || previousValueBytes !== 0) return undefined;
-      if (replaced === undefined) return noMilestones;
+      if (replaced === undefined) return noSkipLinks;
       // The tombstone was already compacted when this version was written.
       if (!replaced.deleted) return undefined;
-      piece.compactedRevision = Math.max(piece.compactedRevision, replaced.modRevision);
-      return noMilestones;
+      pending.compactedRevision = Math.max(pending.compactedRevision, replaced.modRevision);
+      return noSkipLinks;
     }
     if (replaced === undefined) {
       // The predecessor was garbage-collected, as a superseded version or as a tombstone.
@@ -273,7 +273,7 @@ export class SnapshotWriter {
   }
 
   /** Compares skip links, ignoring any that either side has cleared because of compaction. */
-  private isSameWay(found: readonly Milestone[], expected: readonly Milestone[]): boolean {
+  private hasSameLinks(found: readonly SkipLink[], expected: readonly SkipLink[]): boolean {
     return (
       found.length === expected.length &&
       found.every(({ revision, sub, valueBytes }, i) => {
@@ -299,38 +299,42 @@ export class SnapshotWriter {
   }
 }
 
-/** Decodes and validates a version, which must directly follow `place`. */
+/** Decodes and validates a version, which must directly follow `position`. */
 function versionAfter(
-  place: HistoryPlace,
+  position: HistoryPosition,
   storeKey: ByteString,
   value: Uint8Array,
   removedThrough: Revision,
 ): Version {
-  const here = placeOf(storeKey);
-  if (here === undefined) throw refused(storeKey, 'is not a history record');
-  if (!isNext(place, here, removedThrough)) {
-    throw refused(storeKey, `does not directly follow ${place.revision}.${place.sub}`);
+  const here = positionOf(storeKey);
+  if (here === undefined) throw unexpectedRecord(storeKey, 'is not a history record');
+  if (!isNext(position, here, removedThrough)) {
+    throw unexpectedRecord(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
   }
-  const version = wellFormed(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
+  const version = decodeReceived(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
   if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.valueBytesMax) {
-    throw refused(storeKey, `has ${version.key.length} bytes of key and ${version.valueBytes} of value`);
+    throw unexpectedRecord(
+      storeKey,
+      `has ${version.key.length} bytes of key and ${version.valueBytes} of value`,
+    );
   }
   const isEmpty = version.valueBytes + version.createRevision + version.version + version.leaseId === 0;
-  if (version.deleted && !isEmpty) throw refused(storeKey, 'is a deletion with the fields of a value');
+  if (version.deleted && !isEmpty)
+    throw unexpectedRecord(storeKey, 'is a deletion with the fields of a value');
   return version;
 }
 
 /** Whether nothing is missing between the two but what may have been removed, or skipped by a raise. */
-function isNext(place: HistoryPlace, here: HistoryPlace, removedThrough: Revision): boolean {
-  const isSameRevision = here.revision === place.revision && place.revision !== 0;
+function isNext(position: HistoryPosition, here: HistoryPosition, removedThrough: Revision): boolean {
+  const isSameRevision = here.revision === position.revision && position.revision !== 0;
   if (isSameRevision) {
-    return here.sub === place.sub + 1 || (here.sub > place.sub && here.revision <= removedThrough);
+    return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);
   }
-  if (here.revision <= place.revision) return false;
+  if (here.revision <= position.revision) return false;
   if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
   // Check the revisions in between, and the earlier records of this revision.
-  const isWholeBefore = here.revision === place.revision + 1 || here.revision - 1 <= removedThrough;
-  return isWholeBefore && (here.sub === 0 || here.revision <= removedThrough);
+  const isCompleteBefore = here.revision === position.revision + 1 || here.revision - 1 <= removedThrough;
+  return isCompleteBefore && (here.sub === 0 || here.revision <= removedThrough);
 }
 
 /** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */
@@ -348,7 +352,7 @@ export function pushHead(operations: StoreOperation[], key: ByteString, { before
  * Converts `CORRUPT` to `PROTOCOL`, because a bad record from the network does not mean that this store is
  * corrupt.
  */
-function wellFormed<T>(storeKey: ByteString, decode: () => T): T {
+function decodeReceived<T>(storeKey: ByteString, decode: () => T): T {
   try {
     return decode();
   } catch (error) {
@@ -358,12 +362,14 @@ function wellFormed<T>(storeKey: ByteString, decode: () => T): T {
   }
 }
 
-function refused(storeKey: ByteString, what: string): KvorumError {
+function unexpectedRecord(storeKey: ByteString, what: string): KvorumError {
   return new KvorumError('PROTOCOL', `snapshot record ${nameOf(storeKey)} ${what}`);
 }
 
 /** Formats a store key for messages. */
 function nameOf(storeKey: ByteString): string {
-  const place = placeOf(storeKey);
-  return place === undefined ? JSON.stringify(storeKey.slice(0, 100)) : `V/${place.revision}.${place.sub}`;
+  const position = positionOf(storeKey);
+  return position === undefined
+    ? JSON.stringify(storeKey.slice(0, 100))
+    : `V/${position.revision}.${position.sub}`;
 }

@@ -3,9 +3,9 @@
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
-import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { configurationPrefix, corrupt, readNumber, rotten } from '../records/schema.js';
+import { configurationPrefix, corrupt, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
@@ -32,7 +32,7 @@ export class ConfigurationTable implements ReplicatedTable {
     return this.newest === undefined ? 0 : 1;
   }
 
-  get groupBytes(): number {
+  get flushBytes(): number {
     return this.newest === this.stored ? 0 : (this.newest?.payload.length ?? 0);
   }
 
@@ -68,20 +68,20 @@ export class ConfigurationTable implements ReplicatedTable {
 
 /** u64 index, then the payload. */
 function encodeConfiguration({ index, payload }: AppliedConfiguration): Uint8Array {
-  const bytes = Buffer.allocUnsafe(indexBytes + payload.length + checkBytes);
+  const bytes = Buffer.allocUnsafe(indexBytes + payload.length + checksumBytes);
   writeNumber(bytes, index, 0);
   bytes.set(payload, indexBytes);
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. */
 function decodeConfiguration(key: ByteString, record: Uint8Array): AppliedConfiguration {
   const bytes = asBuffer(record);
   if (key !== storeKey) throw corrupt(key, 'is not the membership record');
-  if (bytes.length <= indexBytes + checkBytes) throw corrupt(key, `has only ${bytes.length} bytes`);
-  if (!isSealed(bytes)) throw rotten(key);
+  if (bytes.length <= indexBytes + checksumBytes) throw corrupt(key, `has only ${bytes.length} bytes`);
+  if (!hasValidChecksum(bytes)) throw checksumError(key);
   // Copy the payload, because the store may reuse its buffer.
-  const payload = new Uint8Array(bytes.subarray(indexBytes, bytes.length - checkBytes));
+  const payload = new Uint8Array(bytes.subarray(indexBytes, bytes.length - checksumBytes));
   return { index: readNumber(bytes, 0, key), payload };
 }
 

@@ -4,8 +4,8 @@
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { LeaseId } from '../commands.js';
-import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
-import { corrupt, leasePrefix, readNumber, rotten } from '../records/schema.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
+import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import type { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord } from './table.js';
@@ -53,12 +53,12 @@ export class DeadlinePages {
     this.hash = hash;
   }
 
-  get groupBytes(): number {
+  get flushBytes(): number {
     return this.touchedBytes;
   }
 
   /** Records a lease's new deadline. Returns false if its page is full and does not contain it. */
-  note(lease: PagedLease): boolean {
+  update(lease: PagedLease): boolean {
     const page = lease.page ?? this.pageOf(lease.id % pageCount);
     if (lease.page === undefined) {
       if (page.leases.length >= pageLeasesMax) return false;
@@ -123,7 +123,7 @@ export class DeadlinePages {
     if (page.isTouched) return;
     page.isTouched = true;
     this.touched.push(page);
-    this.touchedBytes += page.storeKey.length + page.leases.length * deadlineBytes + checkBytes;
+    this.touchedBytes += page.storeKey.length + page.leases.length * deadlineBytes + checksumBytes;
   }
 
   private noteStored(page: Page, record: Uint8Array): void {
@@ -144,25 +144,25 @@ function numberOf(storeKey: ByteString): number {
 }
 
 export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
-  const bytes = Buffer.allocUnsafe(deadlines.length * deadlineBytes + checkBytes);
+  const bytes = Buffer.allocUnsafe(deadlines.length * deadlineBytes + checksumBytes);
   let at = 0;
   for (const { id, deadlineMs } of deadlines) {
     writeNumber(bytes, id, at);
     writeNumber(bytes, deadlineMs, at + 8);
     at += deadlineBytes;
   }
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. */
 export function decodePage(storeKey: ByteString, record: Uint8Array): readonly Deadline[] {
   const number = numberOf(storeKey);
   const bytes = asBuffer(record);
-  const count = (bytes.length - checkBytes) / deadlineBytes;
+  const count = (bytes.length - checksumBytes) / deadlineBytes;
   if (!Number.isInteger(count) || count < 1 || count > pageLeasesMax) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, which are not 1 .. ${pageLeasesMax} deadlines`);
   }
-  if (!isSealed(bytes)) throw rotten(storeKey);
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const deadlines: Deadline[] = [];
   for (let at = 0; deadlines.length < count; at += deadlineBytes) {
     const id = readNumber(bytes, at, storeKey);

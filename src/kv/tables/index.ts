@@ -5,13 +5,13 @@ import { isOfKind } from '../records/record-kind.js';
 import { ContentHash } from '../state-hash.js';
 import { configurationTable, type ConfigurationTable } from './configuration.js';
 import { leaseTable, type LeaseTable } from './leases.js';
-import { momentTable, type MomentTable } from './moments.js';
+import { revisionTimeTable, type RevisionTimeTable } from './revision-times.js';
 import { sessionTable, type SessionTable } from './sessions.js';
 import type { ReplicatedTable, TableKind } from './table.js';
 
 export const tableKinds = {
   sessions: sessionTable,
-  moments: momentTable,
+  moments: revisionTimeTable,
   leases: leaseTable,
   configuration: configurationTable,
 } satisfies Readonly<Record<string, TableKind>>;
@@ -34,13 +34,13 @@ export function kindOf(kinds: readonly TableKind[], storeKey: ByteString): Table
 /** The tables of one replica. */
 export class Tables {
   readonly sessions: SessionTable;
-  readonly moments: MomentTable;
+  readonly moments: RevisionTimeTable;
   readonly leases: LeaseTable;
   readonly configuration: ConfigurationTable;
   /** All of them, in the order of `kinds`. */
   readonly all: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
-  private readonly places: ReadonlyMap<TableKind, number>;
+  private readonly positions: ReadonlyMap<TableKind, number>;
   /** The size of each table after the last fully applied entry. */
   private readonly visibleSizes: number[];
 
@@ -58,19 +58,19 @@ export class Tables {
       [configuration, this.configuration],
     ]);
     this.all = this.kinds.map((kind) => known.get(kind) ?? kind.create());
-    this.places = new Map(this.kinds.map((kind, place) => [kind, place]));
+    this.positions = new Map(this.kinds.map((kind, position) => [kind, position]));
     this.visibleSizes = this.kinds.map(() => 0);
   }
 
   /** A table's size as readers see it, excluding any partly applied entry. */
   visibleSizeOf(name: TableName): number {
-    return this.visibleSizes[this.places.get(tableKinds[name]) ?? -1] ?? 0;
+    return this.visibleSizes[this.positions.get(tableKinds[name]) ?? -1] ?? 0;
   }
 
   /** Publishes the sizes after an entry is fully applied or the tables are loaded. */
-  showSizes(): void {
-    for (let place = 0; place < this.all.length; place++) {
-      this.visibleSizes[place] = (this.all[place] as ReplicatedTable).size;
+  publishSizes(): void {
+    for (let position = 0; position < this.all.length; position++) {
+      this.visibleSizes[position] = (this.all[position] as ReplicatedTable).size;
     }
   }
 
@@ -83,9 +83,9 @@ export class Tables {
     return earliest;
   }
 
-  get groupBytes(): number {
+  get flushBytes(): number {
     let bytes = 0;
-    for (const table of this.all) bytes += table.groupBytes;
+    for (const table of this.all) bytes += table.flushBytes;
     return bytes;
   }
 

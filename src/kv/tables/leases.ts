@@ -7,10 +7,10 @@
 
 import { defined } from '../../base/assert.js';
 import { asBuffer, pooledBytes, writeNumber, type ByteString } from '../../base/bytes.js';
-import { kvLimits, type KeptCode, type LeaseId, type PrincipalName } from '../commands.js';
-import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
+import { kvLimits, type CachedCode, type LeaseId, type PrincipalName } from '../commands.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, leasePrefix, readNumber, rotten } from '../records/schema.js';
+import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import {
@@ -36,7 +36,7 @@ export interface Lease {
   readonly keyBytes: number;
 }
 
-interface OwnLease extends Lease, PagedLease {
+interface LeaseState extends Lease, PagedLease {
   deadlineMs: number;
   /** The deadline in the lease's own record, which is stale once a page holds the deadline. */
   recordDeadlineMs: number;
@@ -58,7 +58,7 @@ export type LeaseRecord =
   | { readonly kind: 'page'; readonly deadlines: readonly Deadline[] };
 
 /** Why a lease cannot be used. */
-export type LeaseRefusal = Extract<KeptCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
+export type LeaseRejection = Extract<CachedCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
 
 // The bytes charged against the table's limit per lease and per key. Part of the format: replicas must agree.
 const leaseBytes = 256;
@@ -68,18 +68,18 @@ const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
 const ownerAt = 16;
 /** The length of the record of a lease without an owner. */
-const storedBytes = ownerAt + checkBytes;
+const storedBytes = ownerAt + checksumBytes;
 
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
-  private readonly leases = new Map<LeaseId, OwnLease>();
+  private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly pages = new DeadlinePages(this.hash);
   /** Ascending. */
   private readonly ids: LeaseId[] = [];
   /** Leases changed since the last flush, in order of first change. */
-  private touched: OwnLease[] = [];
+  private touched: LeaseState[] = [];
   /** Key records attached or detached since the last flush, and whether each was stored by then. */
   private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasThere: boolean }>();
   private touchedBytes = 0;
@@ -92,8 +92,8 @@ export class LeaseTable implements ReplicatedTable {
     return this.leases.size;
   }
 
-  get groupBytes(): number {
-    return this.touchedBytes + this.pages.groupBytes;
+  get flushBytes(): number {
+    return this.touchedBytes + this.pages.flushBytes;
   }
 
   get(id: LeaseId): Lease | undefined {
@@ -102,8 +102,8 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Up to `limit` leases with an id above `id`, ascending. */
   after(id: LeaseId, limit: number): readonly Lease[] {
-    const first = this.placeOf(id + 1);
-    return this.ids.slice(first, first + limit).map((each) => this.own(each));
+    const first = this.indexOf(id + 1);
+    return this.ids.slice(first, first + limit).map((each) => this.mustGet(each));
   }
 
   /**
@@ -117,7 +117,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /** Grants a lease. Returns CONFLICT if the id is in use. */
-  grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): KeptCode {
+  grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): CachedCode {
     if (this.leases.has(id)) return 'CONFLICT';
     const isFull = this.leases.size >= kvLimits.leasesMax || this.bytes >= kvLimits.leaseTableBytesMax;
     if (isFull) return 'LEASE_LIMIT';
@@ -131,12 +131,12 @@ export class LeaseTable implements ReplicatedTable {
    * Renews a lease. Returns false if it does not exist or belongs to another principal. `hasPages` is true if
    * the format level has deadline pages.
    */
-  keep(id: LeaseId, nowMs: number, principal: PrincipalName | undefined, hasPages: boolean): boolean {
+  renew(id: LeaseId, nowMs: number, principal: PrincipalName | undefined, hasPages: boolean): boolean {
     const lease = this.leases.get(id);
     if (lease === undefined) return false;
     if (!mayUse(lease.owner, principal)) return false;
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
-    if (hasPages && this.pages.note(lease)) return true;
+    if (hasPages && this.pages.update(lease)) return true;
     lease.recordDeadlineMs = lease.deadlineMs;
     this.touch(lease);
     return true;
@@ -146,12 +146,12 @@ export class LeaseTable implements ReplicatedTable {
    * Why the principal cannot attach the key to the lease, or `undefined` if it can. `others` is the number of
    * other keys that the same command attaches.
    */
-  refusal(
+  checkAttach(
     id: LeaseId,
     key: ByteString,
     principal: PrincipalName | undefined,
     others = 0,
-  ): LeaseRefusal | undefined {
+  ): LeaseRejection | undefined {
     const lease = this.leases.get(id);
     if (lease === undefined) return 'LEASE_NOT_FOUND';
     if (!mayUse(lease.owner, principal)) return 'DENIED';
@@ -165,7 +165,7 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Attaches a key that is not yet on the lease. */
   attach(id: LeaseId, key: ByteString): void {
-    const lease = this.own(id);
+    const lease = this.mustGet(id);
     lease.keys.add(key);
     this.count(lease, key, 1);
     this.touchKey(lease, key, false);
@@ -173,7 +173,7 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Detaches a key that was deleted, or overwritten without this lease. */
   detach(id: LeaseId, key: ByteString): void {
-    const lease = this.own(id);
+    const lease = this.mustGet(id);
     lease.keys.delete(key);
     this.count(lease, key, -1);
     this.touchKey(lease, key, true);
@@ -188,10 +188,10 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Removes a lease whose keys have all been detached. */
   remove(id: LeaseId): void {
-    const lease = this.own(id);
+    const lease = this.mustGet(id);
     this.leases.delete(id);
     this.pages.remove(lease);
-    this.ids.splice(this.placeOf(id), 1);
+    this.ids.splice(this.indexOf(id), 1);
     this.bytes -= leaseBytes + ownerBytes(lease.owner);
     this.touch(lease);
   }
@@ -248,19 +248,19 @@ export class LeaseTable implements ReplicatedTable {
     this.hash.add(...hashTableRecord(storeKey, record));
   }
 
-  private own(id: LeaseId): OwnLease {
+  private mustGet(id: LeaseId): LeaseState {
     return defined(this.leases.get(id), `the lease ${id} of a key`);
   }
 
-  private add(lease: OwnLease): void {
+  private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
-    this.ids.splice(this.placeOf(lease.id), 0, lease.id);
+    this.ids.splice(this.indexOf(lease.id), 0, lease.id);
     this.bytes += leaseBytes + ownerBytes(lease.owner);
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, lease.deadlineMs);
   }
 
   /** The index of `id` in `ids`, or its insertion point. */
-  private placeOf(id: LeaseId): number {
+  private indexOf(id: LeaseId): number {
     let low = 0;
     let high = this.ids.length;
     while (low < high) {
@@ -271,12 +271,12 @@ export class LeaseTable implements ReplicatedTable {
     return low;
   }
 
-  private count(lease: OwnLease, key: ByteString, by: 1 | -1): void {
+  private count(lease: LeaseState, key: ByteString, by: 1 | -1): void {
     lease.keyBytes += by * key.length;
     this.bytes += by * (key.length + keyOverheadBytes);
   }
 
-  private touch(lease: OwnLease): void {
+  private touch(lease: LeaseState): void {
     if (lease.isTouched) return;
     lease.isTouched = true;
     this.touched.push(lease);
@@ -286,14 +286,14 @@ export class LeaseTable implements ReplicatedTable {
   /**
    * `wasThere` is the state before this change. For the first change since a flush, that is the stored state.
    */
-  private touchKey({ id, storeKey: prefix }: OwnLease, key: ByteString, wasThere: boolean): void {
+  private touchKey({ id, storeKey: prefix }: LeaseState, key: ByteString, wasThere: boolean): void {
     const storeKey = prefix + key;
     if (this.touchedKeys.has(storeKey)) return;
     this.touchedKeys.set(storeKey, { id, wasThere });
-    this.touchedBytes += storeKey.length + checkBytes;
+    this.touchedBytes += storeKey.length + checksumBytes;
   }
 
-  private noteStored(lease: OwnLease, record: Uint8Array): void {
+  private noteStored(lease: LeaseState, record: Uint8Array): void {
     const [high, low] = hashTableRecord(lease.storeKey, record);
     lease.storedHigh = high;
     lease.storedLow = low;
@@ -310,7 +310,7 @@ export class LeaseTable implements ReplicatedTable {
 function newLease(
   id: LeaseId,
   { ttlMs, deadlineMs, owner }: Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>,
-): OwnLease {
+): LeaseState {
   return {
     id,
     owner,
@@ -349,10 +349,10 @@ function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineM
   writeNumber(bytes, ttlMs, 0);
   writeNumber(bytes, deadlineMs, 8);
   writeOwner(bytes, ownerAt, owner);
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
-const keyRecord: Uint8Array = sealRecord(Buffer.alloc(checkBytes));
+const keyRecord: Uint8Array = writeChecksum(Buffer.alloc(checksumBytes));
 
 /** Throws CORRUPT. */
 function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
@@ -360,13 +360,13 @@ function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
   idOf(storeKey);
   const bytes = asBuffer(record);
   const isLease = storeKey.length === storeKeyLength;
-  const end = bytes.length - checkBytes;
+  const end = bytes.length - checksumBytes;
   const owner = isLease && end > ownerAt ? readOwner(bytes, ownerAt, end, storeKey) : undefined;
-  const bytesExpected = isLease ? storedBytes + ownerBytes(owner) : checkBytes;
+  const bytesExpected = isLease ? storedBytes + ownerBytes(owner) : checksumBytes;
   if (bytes.length !== bytesExpected) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${bytesExpected}`);
   }
-  if (!isSealed(bytes)) throw rotten(storeKey);
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   if (!isLease) return { kind: 'key' };
   return {
     kind: 'lease',

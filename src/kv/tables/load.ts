@@ -3,7 +3,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { failureOf } from '../records/failure.js';
-import { folderRange } from '../records/schema.js';
+import { prefixRange } from '../records/schema.js';
 import type { OrderedStore } from '../store.js';
 import type { Tables } from './index.js';
 
@@ -25,7 +25,7 @@ function loadFrom(
   const kind = tables.kinds[position];
   const table = tables.all[position];
   if (kind === undefined || table === undefined) return done(undefined);
-  store.fetchRange(folderRange(kind.record.keys, after, pageRecords), (error, records) => {
+  store.fetchRange(prefixRange(kind.record.keys, after, pageRecords), (error, records) => {
     if (error !== undefined) return done(error);
     const failure = failureOf(() => {
       for (const { key, value } of records) table.restore(key, value);

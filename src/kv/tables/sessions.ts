@@ -8,24 +8,31 @@
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
-import { wordsByNumber } from '../../base/words.js';
+import { namesByCode } from '../../base/enum-codes.js';
 import {
   claimOf,
   isBySlot,
   kvLimits,
   type Epoch,
-  type KeptCode,
-  type KeptResult,
+  type CachedCode,
+  type CachedResult,
   type PrincipalName,
-  type RefusalCode,
+  type RejectionCode,
   type SessionId,
   type SessionSlot,
-  type SessionStamp,
+  type SessionHeader,
   type SlotClaim,
 } from '../commands.js';
-import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, readNumber, rotten, sessionKey, sessionPrefix, withoutPrefix } from '../records/schema.js';
+import {
+  corrupt,
+  readNumber,
+  checksumError,
+  sessionKey,
+  sessionPrefix,
+  withoutPrefix,
+} from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
@@ -33,7 +40,7 @@ import { isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 /** `'execute'` for a new command, a rejection code, or the cached result of a duplicate. */
-export type Verdict = 'execute' | RefusalCode | KeptResult;
+export type Verdict = 'execute' | RejectionCode | CachedResult;
 
 export interface Session {
   readonly id: SessionId;
@@ -58,7 +65,7 @@ export interface Session {
   /** Closed by the client. The session stays until its deadline only to reject late duplicates. */
   closed: boolean;
   /** Cached results by sequence. All are above `acknowledgedThrough` and within the window. */
-  readonly outcomes: Map<number, KeptResult>;
+  readonly outcomes: Map<number, CachedResult>;
   /** The encoded size of the transaction paths in the cached results. */
   pathsBytes: number;
   /** Changed since the last flush. */
@@ -83,7 +90,7 @@ const storedOutcomeBytes = 15;
 /** Set in the code byte if a u8 length and a transaction path follow. */
 const hasPath = 0x80;
 /** These numbers are stored in session records and must never change. */
-const codeNumbers: Readonly<Record<KeptCode, number>> = {
+const codeNumbers: Readonly<Record<CachedCode, number>> = {
   OK: 0,
   CONFLICT: 1,
   TOO_LARGE: 2,
@@ -93,7 +100,7 @@ const codeNumbers: Readonly<Record<KeptCode, number>> = {
   GUARD_FAILED: 6,
   DENIED: 7,
 };
-const codesByNumber: readonly KeptCode[] = wordsByNumber(codeNumbers);
+const codesByNumber: readonly CachedCode[] = namesByCode(codeNumbers);
 
 export class SessionTable implements ReplicatedTable {
   readonly hash = new ContentHash();
@@ -118,7 +125,7 @@ export class SessionTable implements ReplicatedTable {
     return this.sessions.size === 0 ? undefined : this.deadlineBoundMs;
   }
 
-  get groupBytes(): number {
+  get flushBytes(): number {
     return this.touchedBytes;
   }
 
@@ -132,53 +139,53 @@ export class SessionTable implements ReplicatedTable {
    * Decides how to handle a command with a valid session header, without changing anything. `closes` is true
    * if the command closes its session.
    */
-  judge(stamp: SessionStamp, nowMs: number, closes: boolean, principal?: PrincipalName): Verdict {
-    const session = this.find(stamp);
-    if (session === undefined) return this.judgeFirst(stamp, nowMs, principal);
+  check(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): Verdict {
+    const session = this.find(header);
+    if (session === undefined) return this.checkOpening(header, nowMs, principal);
     if (!mayUse(session.owner, principal)) return 'DENIED';
     if (session.closed) return 'SESSION_EXPIRED';
-    const { sequence } = stamp;
+    const { sequence } = header;
     if (sequence <= session.acknowledgedThrough) return 'STALE';
     const outcome = session.outcomes.get(sequence);
     if (outcome !== undefined) return outcome;
-    const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedBy(stamp));
+    const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedBy(header));
     if (sequence > acknowledged + kvLimits.sessionWindow) return 'SESSION_LIMIT';
     // Closing caches no result and frees space. A full table rejects only the sessions that fill it, so
     // clients that never acknowledge cannot stall a client with few cached results.
     const isFull = this.bytes + outcomeBytes > kvLimits.sessionTableBytesMax;
-    const isRefused = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesAlways;
-    return isRefused ? 'SESSION_LIMIT' : 'execute';
+    const isRejected = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesAlways;
+    return isRejected ? 'SESSION_LIMIT' : 'execute';
   }
 
   /**
-   * Records a command's arrival after `judge`, whatever the verdict: opens or refreshes the session and drops
+   * Records a command's arrival after `check`, whatever the verdict: opens or refreshes the session and drops
    * acknowledged results. Returns the session, or `undefined` if there is none or it belongs to another
    * principal. A new session gets a slot only if `epoch` is given.
    */
   enter(
-    stamp: SessionStamp,
+    header: SessionHeader,
     nowMs: number,
     verdict: Verdict,
     principal?: PrincipalName,
     epoch?: Epoch,
   ): Session | undefined {
     if (verdict === 'DENIED') return undefined;
-    let session = this.find(stamp);
+    let session = this.find(header);
     if (session === undefined) {
-      if (verdict !== 'execute' || isBySlot(stamp)) return undefined;
-      session = newSession(stamp.sessionId, principal, stamp.createdClusterTimeMs, nowMs);
+      if (verdict !== 'execute' || isBySlot(header)) return undefined;
+      session = newSession(header.sessionId, principal, header.createdClusterTimeMs, nowMs);
       if (epoch !== undefined) session.claim = claimOf(session.id, this.slots.lowestFree, epoch);
       this.add(session);
       return session;
     }
     if (session.closed) return session;
     session.deadlineMs = deadlineAfter(session.createdMs, nowMs);
-    this.acknowledge(session, acknowledgedBy(stamp));
+    this.acknowledge(session, acknowledgedBy(header));
     return session;
   }
 
   /** Caches the result of an executed command. */
-  keep(session: Session, sequence: number, result: KeptResult): void {
+  cacheResult(session: Session, sequence: number, result: CachedResult): void {
     session.outcomes.set(sequence, result);
     const bytes = storedPathBytes(result);
     session.pathsBytes += bytes;
@@ -199,7 +206,7 @@ export class SessionTable implements ReplicatedTable {
   }
 
   /** Adds the session's state after a command to the state hash. */
-  note(session: Session, sequence: number, effects: Hash64): void {
+  hashState(session: Session, sequence: number, effects: Hash64): void {
     effects
       .number(session.idHigh)
       .number(session.idLow)
@@ -267,10 +274,10 @@ export class SessionTable implements ReplicatedTable {
   /**
    * A session that holds the slot under another epoch or id is not found, so not even `DENIED` reveals it.
    */
-  private find(stamp: SessionStamp): Session | undefined {
-    if (!isBySlot(stamp)) return this.sessions.get(stamp.sessionId);
-    const holder = this.slots.holderOf(stamp.slot);
-    return holder?.claim !== undefined && isSameClaim(holder.claim, stamp) ? holder : undefined;
+  private find(header: SessionHeader): Session | undefined {
+    if (!isBySlot(header)) return this.sessions.get(header.sessionId);
+    const holder = this.slots.holderOf(header.slot);
+    return holder?.claim !== undefined && isSameClaim(holder.claim, header) ? holder : undefined;
   }
 
   private noteStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
@@ -291,9 +298,9 @@ export class SessionTable implements ReplicatedTable {
     this.touchedBytes += recordBytes;
   }
 
-  private judgeFirst(stamp: SessionStamp, nowMs: number, principal: PrincipalName | undefined): Verdict {
-    if (stamp.sequence !== 1 || isBySlot(stamp)) return 'SESSION_EXPIRED';
-    const ageMs = nowMs - stamp.createdClusterTimeMs;
+  private checkOpening(header: SessionHeader, nowMs: number, principal: PrincipalName | undefined): Verdict {
+    if (header.sequence !== 1 || isBySlot(header)) return 'SESSION_EXPIRED';
+    const ageMs = nowMs - header.createdClusterTimeMs;
     // At exactly the TTL, this same entry may already have removed a session with this id.
     if (ageMs >= kvLimits.sessionLifeMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
     if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
@@ -338,17 +345,18 @@ export class SessionTable implements ReplicatedTable {
  * Whether a session header's numbers survive encoding unchanged. Request validation admits no others, but a
  * replica that sees one anyway must not diverge by storing it.
  */
-export function isSound(stamp: SessionStamp): boolean {
+export function isValidHeader(header: SessionHeader): boolean {
   return (
-    Number.isSafeInteger(stamp.sequence) &&
-    Number.isSafeInteger(stamp.acknowledgedThrough) &&
-    (isBySlot(stamp) || (Number.isSafeInteger(stamp.createdClusterTimeMs) && stamp.createdClusterTimeMs >= 0))
+    Number.isSafeInteger(header.sequence) &&
+    Number.isSafeInteger(header.acknowledgedThrough) &&
+    (isBySlot(header) ||
+      (Number.isSafeInteger(header.createdClusterTimeMs) && header.createdClusterTimeMs >= 0))
   );
 }
 
 /** A client cannot acknowledge the command that is being executed, whatever it claims. */
-function acknowledgedBy(stamp: SessionStamp): number {
-  return Math.min(stamp.acknowledgedThrough, stamp.sequence - 1);
+function acknowledgedBy(header: SessionHeader): number {
+  return Math.min(header.acknowledgedThrough, header.sequence - 1);
 }
 
 /**
@@ -397,14 +405,14 @@ function bytesOfOutcomes({ outcomes, pathsBytes }: Session): number {
   return outcomeBytes * outcomes.size + pathsBytes;
 }
 
-function storedPathBytes({ path }: KeptResult): number {
+function storedPathBytes({ path }: CachedResult): number {
   return path === undefined ? 0 : 1 + path.length;
 }
 
 /** Length of the session's record, bytes. */
 function storedSessionBytes({ owner, claim, outcomes, pathsBytes }: Session): number {
   const headBytes = storedHeaderBytes + ownerBytes(owner) + (claim === undefined ? 0 : storedSlotBytes);
-  return headBytes + storedOutcomeBytes * outcomes.size + pathsBytes + checkBytes;
+  return headBytes + storedOutcomeBytes * outcomes.size + pathsBytes + checksumBytes;
 }
 
 /**
@@ -434,14 +442,14 @@ function encodeSession(session: Session): Uint8Array {
     bytes[offset] = path.length;
     offset += 1 + bytes.write(path, offset + 1, 'latin1');
   }
-  return sealRecord(bytes);
+  return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. */
 function decodeSession(id: ByteString, record: Uint8Array): Session {
   const bytes = asBuffer(record);
   const storeKey = sessionKey(id);
-  const end = bytes.length - checkBytes;
+  const end = bytes.length - checksumBytes;
   if (end < storedHeaderBytes) throw corrupt(storeKey, `has only ${bytes.length} bytes`);
   const count = bytes.readUInt32BE(25);
   const createdMs = readNumber(bytes, 0, storeKey);
@@ -458,7 +466,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
     offset += storedSlotBytes;
   }
   for (let i = 0; i < count; i++) {
-    if (offset + storedOutcomeBytes > end) throw misfit(storeKey, bytes.length, count);
+    if (offset + storedOutcomeBytes > end) throw lengthMismatch(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
     const code = codesByNumber[number & ~hasPath];
     if (code === undefined) throw corrupt(storeKey, `has an unknown outcome at byte ${offset + 2}`);
@@ -472,14 +480,14 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
       continue;
     }
     const pathEnd = offset + 1 + (bytes[offset] as number);
-    if (pathEnd > end) throw misfit(storeKey, bytes.length, count);
+    if (pathEnd > end) throw lengthMismatch(storeKey, bytes.length, count);
     const path = bytes.toString('latin1', offset + 1, pathEnd);
     session.outcomes.set(sequence, { ...outcome, path });
     session.pathsBytes += pathEnd - offset;
     offset = pathEnd;
   }
-  if (offset !== end) throw misfit(storeKey, bytes.length, count);
-  if (!isSealed(bytes)) throw rotten(storeKey);
+  if (offset !== end) throw lengthMismatch(storeKey, bytes.length, count);
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   return session;
 }
 
@@ -501,7 +509,7 @@ function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotC
   return claimOf(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
-function misfit(storeKey: ByteString, bytes: number, count: number): Error {
+function lengthMismatch(storeKey: ByteString, bytes: number, count: number): Error {
   return corrupt(storeKey, `has ${bytes} bytes, which does not fit its ${count} outcomes`);
 }
 

@@ -49,9 +49,9 @@ export class Slots<Holder> {
 }
 
 /** Whether two claims to the same slot name the same session. */
-export function isSameClaim(held: SlotClaim, said: SlotClaim): boolean {
-  const isSameEpoch = held.epochIndex === said.epochIndex && held.epochPosition === said.epochPosition;
-  const isSameId = held.firstIdWord === said.firstIdWord && held.secondIdWord === said.secondIdWord;
+export function isSameClaim(held: SlotClaim, claimed: SlotClaim): boolean {
+  const isSameEpoch = held.epochIndex === claimed.epochIndex && held.epochPosition === claimed.epochPosition;
+  const isSameId = held.firstIdWord === claimed.firstIdWord && held.secondIdWord === claimed.secondIdWord;
   return isSameEpoch && isSameId;
 }
 

@@ -5,7 +5,7 @@
 
 import { asBuffer, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
-import { checkBytes } from '../records/record-check.js';
+import { checksumBytes } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
 import type { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
@@ -16,7 +16,7 @@ export interface ReplicatedTable {
   /** A lower bound of the next expiry, in cluster time; `undefined` if nothing expires. */
   readonly nextDeadlineMs: number | undefined;
   /** Estimated bytes of what `takeOperations` would add now. */
-  readonly groupBytes: number;
+  readonly flushBytes: number;
   /** Sum of the hashes (`hashTableRecord`) of its records as `takeOperations` last left them. */
   readonly hash: ContentHash;
   /** Adds a record read from the store. Throws CORRUPT. */
@@ -32,7 +32,7 @@ export interface ReplicatedTable {
  * a missing, extra or different record.
  */
 export function hashTableRecord(storeKey: ByteString, record: Uint8Array): [high: number, low: number] {
-  const check = asBuffer(record).readUInt32BE(record.length - checkBytes);
+  const check = asBuffer(record).readUInt32BE(record.length - checksumBytes);
   return new Hash64().text(storeKey).number(check).words();
 }
 

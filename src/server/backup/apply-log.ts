@@ -6,8 +6,8 @@ import { KvorumError } from '../../base/errors.js';
 import { thisSoftware } from '../../kv/format-level.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
-import { containTimers, type Contain } from '../containment.js';
-import type { OpenedStore } from '../life/pair.js';
+import { containTimers, type Contain } from '../error-boundary.js';
+import type { OpenedStore } from '../lifecycle/storage.js';
 import { systemClock, systemTimers } from '../platform.js';
 import { Applier } from '../replica/applier.js';
 import { StoreWriter } from '../replica/store-writer.js';
@@ -50,15 +50,15 @@ export function applyLog(
     applied: () => undefined,
     reached: (index) => {
       writer.noteApplied();
-      if (index === handedOut) goOn();
+      if (index === enqueuedIndex) applyNextPage();
     },
   });
-  let handedOut = stateMachine.appliedIndex;
-  const goOn = (): void => {
-    const entries = handedOut < log.lastIndex ? log.entriesFrom(handedOut + 1, pageBytes) : [];
-    handedOut += entries.length;
+  let enqueuedIndex = stateMachine.appliedIndex;
+  const applyNextPage = (): void => {
+    const entries = enqueuedIndex < log.lastIndex ? log.entriesFrom(enqueuedIndex + 1, pageBytes) : [];
+    enqueuedIndex += entries.length;
     if (entries.length > 0) applier.enqueue(entries);
     else writer.drain(() => done(undefined));
   };
-  goOn();
+  applyNextPage();
 }

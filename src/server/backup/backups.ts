@@ -6,13 +6,13 @@ import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupEncoder } from '../../backup/encoder.js';
 import type { BackupHeader } from '../../backup/header.js';
-import { SavedReader, savedTables } from '../../kv/saved/reader.js';
-import type { SavedState } from '../../kv/saved/state.js';
+import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
+import type { SavedState } from '../../kv/backup/state.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { decodeBackupRequest } from '../../wire/clients/backups.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
 import type { ReplicaContext } from '../replica/context.js';
-import type { ReadPoints } from '../replica/read-points.js';
+import type { ReadBarrier } from '../replica/read-barrier.js';
 import type { StoreWriter } from '../replica/store-writer.js';
 
 export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'formation' | 'fail'> {
@@ -20,17 +20,17 @@ export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'formati
   readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>;
 }
 
-type Writer = Pick<StoreWriter, 'hasten' | 'openView'>;
+type Writer = Pick<StoreWriter, 'flushSoon' | 'openView'>;
 
 /** Concurrent backups. Each one suspends the removal of compacted history. */
 const backupsMax = 2;
 /** Frames that may be buffered while the next page is read. */
 const aheadFrames = 2;
-const haltWords = 'the node is stopping or replacing its data; restart the backup';
+const haltMessage = 'the node is stopping or replacing its data; restart the backup';
 
 export class Backups implements StreamTopic {
   private readonly context: BackupsContext;
-  private readonly readPoints: Pick<ReadPoints, 'await'>;
+  private readonly readBarrier: Pick<ReadBarrier, 'await'>;
   private readonly writer: Writer;
   private readonly clusterName: string | undefined;
   private readonly active = new Set<OpenBackup>();
@@ -38,13 +38,13 @@ export class Backups implements StreamTopic {
 
   constructor(
     context: BackupsContext,
-    readPoints: Pick<ReadPoints, 'await'>,
+    readBarrier: Pick<ReadBarrier, 'await'>,
     writer: Writer,
     clusterName: string | undefined,
   ) {
     this.clusterName = clusterName;
     this.context = context;
-    this.readPoints = readPoints;
+    this.readBarrier = readBarrier;
     this.writer = writer;
   }
 
@@ -53,7 +53,7 @@ export class Backups implements StreamTopic {
    */
   open(argument: Uint8Array, out: StreamOut): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
-    if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltWords);
+    if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     if (this.active.size >= backupsMax) {
       const message = `this node is already serving ${backupsMax} backups, its limit; try another node, or wait`;
       throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
@@ -63,23 +63,23 @@ export class Backups implements StreamTopic {
       this.active.delete(backup),
     );
     this.active.add(backup);
-    backup.startAt(this.readPoints);
+    backup.startAt(this.readBarrier);
     return backup;
   }
 
   /** Called when the store's durable applied index has advanced. */
   written(): void {
-    for (const backup of this.active) backup.storeGrew();
+    for (const backup of this.active) backup.onStoreWritten();
   }
 
   /** Fails all backups, because the replica is stopping and its store will be closed. */
   halt(): void {
     this.isHalted = true;
-    for (const backup of this.active) backup.fail(new KvorumError('UNAVAILABLE', haltWords));
+    for (const backup of this.active) backup.fail(new KvorumError('UNAVAILABLE', haltMessage));
   }
 }
 
-interface Wanted {
+interface BackupOptions {
   readonly currentOnly: boolean;
   /** The cluster name. */
   readonly name: string | null;
@@ -88,50 +88,56 @@ interface Wanted {
 class OpenBackup implements StreamSource {
   private readonly context: BackupsContext;
   private readonly writer: Writer;
-  private readonly wanted: Wanted;
+  private readonly options: BackupOptions;
   private readonly out: StreamOut;
   private readonly closed: () => void;
   private readonly encoder = new BackupEncoder();
   private cancelStart: () => void = () => undefined;
   /** The index that must be durable before the store is read. Set only while the backup waits for it. */
   private awaitedIndex: number | undefined;
-  private reader: SavedReader | undefined;
+  private reader: BackupStateReader | undefined;
   /** Frames that the stream has not pulled yet. */
-  private waiting: Uint8Array[] = [];
+  private buffered: Uint8Array[] = [];
   /** `busy`: a page is being read, or the backup is pausing after one. */
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'over' = 'starting';
-  private rest: TimerHandle | undefined;
+  private pauseTimer: TimerHandle | undefined;
 
-  constructor(context: BackupsContext, writer: Writer, wanted: Wanted, out: StreamOut, closed: () => void) {
+  constructor(
+    context: BackupsContext,
+    writer: Writer,
+    options: BackupOptions,
+    out: StreamOut,
+    closed: () => void,
+  ) {
     this.writer = writer;
     this.context = context;
-    this.wanted = wanted;
+    this.options = options;
     this.out = out;
     this.closed = closed;
   }
 
   /** Starts reading once the store contains everything committed before this call. */
-  startAt(readPoints: Pick<ReadPoints, 'await'>): void {
-    this.cancelStart = readPoints.await(() => {
+  startAt(readBarrier: Pick<ReadBarrier, 'await'>): void {
+    this.cancelStart = readBarrier.await(() => {
       this.awaitedIndex = this.context.stateMachine.appliedIndex;
-      this.storeGrew();
-      if (this.awaitedIndex !== undefined) this.writer.hasten();
+      this.onStoreWritten();
+      if (this.awaitedIndex !== undefined) this.writer.flushSoon();
     });
   }
 
   next(): Uint8Array | undefined {
-    const frame = this.waiting.shift();
-    this.readOn();
-    if (this.waiting.length === 0 && this.state === 'atEnd') this.out.end('OK', '');
+    const frame = this.buffered.shift();
+    this.readNext();
+    if (this.buffered.length === 0 && this.state === 'atEnd') this.out.end('OK', '');
     return frame;
   }
 
   close(): void {
     this.state = 'over';
     this.cancelStart();
-    if (this.rest !== undefined) this.context.env.timers.clear(this.rest);
+    if (this.pauseTimer !== undefined) this.context.env.timers.clear(this.pauseTimer);
     this.reader?.close();
-    this.waiting = [];
+    this.buffered = [];
     this.closed();
   }
 
@@ -139,7 +145,7 @@ class OpenBackup implements StreamSource {
     this.out.end(error.code, error.message);
   }
 
-  storeGrew(): void {
+  onStoreWritten(): void {
     const { durableAppliedIndex } = this.context.stateMachine;
     if (this.awaitedIndex === undefined || this.awaitedIndex > durableAppliedIndex) return;
     this.awaitedIndex = undefined;
@@ -147,21 +153,21 @@ class OpenBackup implements StreamSource {
   }
 
   private begin(): void {
-    const reader = new SavedReader(this.writer.openView(savedTables), this.wanted.currentOnly);
+    const reader = new BackupStateReader(this.writer.openView(backupTables), this.options.currentOnly);
     this.reader = reader;
     reader.readState((error, state) => {
       if (this.state === 'over') return;
       if (state === undefined) return this.failRead(error);
-      this.waiting.push(this.encoder.begin(this.headerOf(state)));
+      this.buffered.push(this.encoder.begin(this.headerOf(state)));
       this.state = 'idle';
       this.out.wake();
-      this.readOn();
+      this.readNext();
     });
   }
 
   private headerOf(state: SavedState): BackupHeader {
     const { nodeId, formation, env } = this.context;
-    const { currentOnly, name } = this.wanted;
+    const { currentOnly, name } = this.options;
     const { clusterId, earlierIds = [] } = formation;
     // A member's store contains only committed entries.
     const source = { source: 'member', commitIndex: state.index } as const;
@@ -170,8 +176,8 @@ class OpenBackup implements StreamSource {
   }
 
   /** Reads the next page while the previous one is being sent. */
-  private readOn(): void {
-    if (this.state !== 'idle' || this.waiting.length >= aheadFrames) return;
+  private readNext(): void {
+    if (this.state !== 'idle' || this.buffered.length >= aheadFrames) return;
     this.state = 'busy';
     this.reader?.next((error, part) => {
       if (this.state === 'over') return;
@@ -179,13 +185,13 @@ class OpenBackup implements StreamSource {
       const { clock } = this.context.env;
       const startedMs = clock.nowMs();
       if (part === undefined) {
-        this.waiting.push(this.encoder.end());
+        this.buffered.push(this.encoder.end());
         this.state = 'atEnd';
       } else {
-        this.waiting.push(...this.encoder.part(part));
-        this.restFor(clock.nowMs() - startedMs);
+        this.buffered.push(...this.encoder.part(part));
+        this.pauseAfter(clock.nowMs() - startedMs);
       }
-      if (this.waiting.length > 0) this.out.wake();
+      if (this.buffered.length > 0) this.out.wake();
     });
   }
 
@@ -193,11 +199,11 @@ class OpenBackup implements StreamSource {
    * Pauses for twice the measured encoding time, since decoding the page took at least as long as encoding
    * it.
    */
-  private restFor(tookMs: Millis): void {
-    this.rest = this.context.env.timers.set(2 * tookMs, () => {
-      this.rest = undefined;
+  private pauseAfter(tookMs: Millis): void {
+    this.pauseTimer = this.context.env.timers.set(2 * tookMs, () => {
+      this.pauseTimer = undefined;
       this.state = 'idle';
-      this.readOn();
+      this.readNext();
     });
   }
 

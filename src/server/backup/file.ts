@@ -3,15 +3,15 @@
 
 import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
-import { damagedBackup, FrameReader } from '../../backup/frames.js';
+import { corruptBackup, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkKnownLevel, thisSoftware } from '../../kv/format-level.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
-import { makePrivateFolder } from '../../storage/folder/modes.js';
+import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
 
-const pieceBytes = 262_144;
+const chunkBytes = 262_144;
 
 /** Can be iterated once, and must always be closed. */
 export interface BackupFile extends AsyncIterable<Uint8Array> {
@@ -28,7 +28,7 @@ export async function openBackupToRestore(
   signal: AbortSignal,
 ): Promise<BackupFile> {
   const isNewDirectory = !existsSync(dataDirectory);
-  if (isNewDirectory) makePrivateFolder(dataDirectory, () => undefined);
+  if (isNewDirectory) makePrivateDirectory(dataDirectory, () => undefined);
   const disk = new NodeDisk(dataDirectory);
   const isNewMarker = markRestore(disk);
   try {
@@ -53,9 +53,9 @@ export async function openBackupFile(path: string, signal: AbortSignal): Promise
     const stats = await file.stat().catch(unreadable(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
-    const pieces = (): AsyncGenerator<Uint8Array, void> => piecesOf(file, path, isPipe, signal);
-    if (!isPipe) await checkFrames(pieces());
-    return { [Symbol.asyncIterator]: pieces, close: () => file.close() };
+    const chunks = (): AsyncGenerator<Uint8Array, void> => chunksOf(file, path, isPipe, signal);
+    if (!isPipe) await checkFrames(chunks());
+    return { [Symbol.asyncIterator]: chunks, close: () => file.close() };
   } catch (error) {
     await file.close();
     if (!KvorumError.is(error) || (error.code !== 'CORRUPT' && error.code !== 'FORMAT')) throw error;
@@ -66,28 +66,28 @@ export async function openBackupFile(path: string, signal: AbortSignal): Promise
 }
 
 /** Checksums cover every byte, so the frames need not be decompressed. */
-async function checkFrames(pieces: AsyncIterable<Uint8Array>): Promise<void> {
+async function checkFrames(chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const frames = new FrameReader();
-  for await (const piece of pieces) {
-    for (const { kind, packing, body, offset } of frames.push(piece)) {
+  for await (const chunk of chunks) {
+    for (const { kind, packing, body, offset } of frames.push(chunk)) {
       if (kind !== 'header' || packing !== 'plain') continue;
       const header = decodeHeader(body);
-      if (typeof header === 'string') throw damagedBackup(offset, header);
+      if (typeof header === 'string') throw corruptBackup(offset, header);
       checkKnownLevel(header.formatLevel, thisSoftware, 'the backup is of');
     }
   }
   frames.end();
 }
 
-async function* piecesOf(
+async function* chunksOf(
   file: FileHandle,
   path: string,
   isPipe: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  const buffer = Buffer.allocUnsafe(pieceBytes);
+  const buffer = Buffer.allocUnsafe(chunkBytes);
   for (let at = 0; ;) {
-    const { bytesRead } = await file.read(buffer, 0, pieceBytes, isPipe ? null : at).catch(unreadable(path));
+    const { bytesRead } = await file.read(buffer, 0, chunkBytes, isPipe ? null : at).catch(unreadable(path));
     // Check this before trusting the end of the file: Ctrl-C also kills the process that writes to a pipe.
     if (signal.aborted) {
       throw new KvorumError('ABORTED', 'the restore was interrupted: run the same command to start it again');

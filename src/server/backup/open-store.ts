@@ -5,20 +5,20 @@ import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { thisSoftware } from '../../kv/format-level.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
-import { stagingStoreName } from '../../storage/folder/current.js';
+import { stagingStoreName } from '../../storage/data-dir/current.js';
 import { defaultNodeConfig } from '../config/node-config.js';
-import { loadStore, openStore, type OpenedStore } from '../life/pair.js';
-import { copyOlderStore, isUnverified } from '../life/store-rebuild.js';
+import { loadStore, openStore, type OpenedStore } from '../lifecycle/storage.js';
+import { copyOlderStore, isUnverified } from '../lifecycle/store-rebuild.js';
 
 /** Rejects with the errors of `openStore`. */
-export async function openStoreAlone(stores: Stores, name: string): Promise<OpenedStore> {
+export async function openStandaloneStore(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: thisSoftware, config: defaultNodeConfig };
   const open = promisify<OpenedStore | undefined>((done) => openStore(options, name, done));
   return defined(await open(), `the opened store ${name}`);
 }
 
 /**
- * Like `openStoreAlone`, for a scratch directory. A store that an older release has opened is rebuilt first.
+ * Like `openStandaloneStore`, for a scratch directory. A store that an older release has opened is rebuilt first.
  */
 export async function openScratchStore(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: thisSoftware, config: defaultNodeConfig };
@@ -27,7 +27,7 @@ export async function openScratchStore(stores: Stores, name: string): Promise<Op
   if (isUnverified(store)) {
     const rebuilt = stagingStoreName({ store: name });
     await promisify((done: Done) => copyOlderStore(options, store, name, rebuilt, done))();
-    return await openStoreAlone(stores, rebuilt);
+    return await openStandaloneStore(stores, rebuilt);
   }
   const load = promisify<OpenedStore | undefined>((done) => loadStore(options, store, done));
   return defined(await load(), `the opened store ${name}`);

@@ -4,9 +4,9 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
-import { lockForReading, type FolderLock } from '../../storage/folder/folder-lock.js';
+import { lockForReading, type DirectoryLock } from '../../storage/data-dir/lock.js';
 
-export interface ReadGuard extends FolderLock {
+export interface ReadGuard extends DirectoryLock {
   /** Rejects with `IDENTITY` if the directory could not be locked and has changed since the guard was set. */
   verify(): Promise<void>;
 }
@@ -29,7 +29,7 @@ export async function guardForReading(dataDirectory: string): Promise<ReadGuard>
   return { release: () => Promise.resolve(), verify };
 }
 
-async function tryLock(dataDirectory: string): Promise<FolderLock | undefined> {
+async function tryLock(dataDirectory: string): Promise<DirectoryLock | undefined> {
   const scratch = await mkdtemp(join(tmpdir(), 'kvorum-lock-')).catch(() => undefined);
   if (scratch === undefined) return undefined;
   try {

@@ -3,7 +3,7 @@
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { readFormationRecord } from '../cluster/formation-record.js';
+import { readClusterRecord } from '../cluster/cluster-record.js';
 
 const markerPath = 'RESTORING';
 
@@ -30,7 +30,7 @@ export function unmarkRestore(disk: Disk): void {
 /** Throws `CONFIG` if a restore was begun in this directory and did not finish. */
 export function checkNoUnfinishedRestore(disk: Disk): void {
   if (!disk.existsSync(markerPath)) return;
-  if (readFormationRecord(disk) === undefined) {
+  if (readClusterRecord(disk) === undefined) {
     throw new KvorumError(
       'CONFIG',
       'a restore into this data directory did not finish: start the node with --restore again, or remove the directory to start without the backup',

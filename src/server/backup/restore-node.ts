@@ -10,10 +10,10 @@ import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { thisSoftware } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
-import { firstCurrent, readCurrent } from '../../storage/folder/current.js';
-import { openDataFolder } from '../../storage/folder/data-folder.js';
+import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
+import { openDataDirectory } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
-import { readFormationRecord, writeFormationRecord } from '../cluster/formation-record.js';
+import { readClusterRecord, writeClusterRecord } from '../cluster/cluster-record.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { ClusterSecret } from '../peers/secret.js';
 import { systemClock } from '../platform.js';
@@ -35,7 +35,7 @@ const idBytes = 16;
 
 /**
  * Throws `CONFIG` unless this node has the smallest id in the cluster file, the same rule as for bootstrap
- * (server/life/forming.ts). The check needs no network, so it holds when nodes start concurrently or are
+ * (server/lifecycle/bootstrap.ts). The check needs no network, so it holds when nodes start concurrently or are
  * partitioned, and an attacker cannot influence it.
  */
 export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nodeId: NodeId }[]): void {
@@ -52,7 +52,7 @@ export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nod
  * interrupted restore leaves only a store, so it passes and can be retried.
  */
 export function checkNoMember(disk: Disk): void {
-  if (readFormationRecord(disk) !== undefined) {
+  if (readClusterRecord(disk) !== undefined) {
     throw new KvorumError(
       'CONFIG',
       'the data directory already belongs to a cluster member: restore into an empty directory, or omit --restore to start the node on its existing data',
@@ -74,23 +74,23 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { disk, stores, entropy, nodeId, address, others, backup } = options;
   checkNoMember(disk);
   markRestore(disk);
-  const { instanceId } = openDataFolder({ disk, entropy, nodeId });
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
   const { formatLevel, header } = await restoreFirstStore(stores, backup);
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
   const formation = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.draw(entropy);
-  writeFormationRecord(disk, { state: 'forming', formation, secret, admits: others });
+  writeClusterRecord(disk, { state: 'forming', formation, secret, admits: others });
   unmarkRestore(disk);
 }
 
 /** Restores the backup under the store name that a new node opens first. */
 export function restoreFirstStore(stores: Stores, backup: AsyncIterable<Uint8Array>): Promise<RestoredStore> {
-  const pieces = backup[Symbol.asyncIterator]();
+  const chunks = backup[Symbol.asyncIterator]();
   const wallTimeMs = Math.round(systemClock.wallMs());
   return new Promise((resolve, reject) => {
     const read: Parameters<typeof restoreStore>[0]['read'] = (done) => {
-      pieces.next().then(
+      chunks.next().then(
         ({ value }) => setImmediate(done, undefined, value as Uint8Array | undefined),
         (error: unknown) => setImmediate(done, error as Error, undefined),
       );

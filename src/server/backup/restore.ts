@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
 import type { Software } from '../../kv/format-level.js';
-import { SavedWriter, type RestoredState } from '../../kv/saved/writer.js';
+import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 
 export interface RestoreOptions {
@@ -43,7 +43,7 @@ export function restoreStore(options: RestoreOptions, done: RestoreDone): void {
     if (removeError !== undefined) return done(removeError, undefined);
     stores.open(storeName, (openError, store) => {
       if (store === undefined) done(openError, undefined);
-      else new Restore(options, store, done).readOn();
+      else new Restore(options, store, done).readNext();
     });
   });
 }
@@ -54,7 +54,7 @@ class Restore {
   private readonly done: RestoreDone;
   private readonly decoder = new BackupDecoder();
   private header: BackupHeader | undefined;
-  private writer: SavedWriter | undefined;
+  private writer: RestoreWriter | undefined;
 
   constructor(options: RestoreOptions, store: OpenStore, done: RestoreDone) {
     this.options = options;
@@ -62,7 +62,7 @@ class Restore {
     this.done = done;
   }
 
-  readOn(): void {
+  readNext(): void {
     this.options.read((error, bytes) => {
       if (error !== undefined) this.fail(error);
       else if (bytes === undefined) this.attempt(() => this.end());
@@ -79,7 +79,7 @@ class Restore {
         this.write(() => this.takeAll(parts));
         return;
       }
-      this.readOn();
+      this.readNext();
     });
   }
 
@@ -87,7 +87,7 @@ class Restore {
     if (part.kind === 'header') {
       const { wallTimeMs, software } = this.options;
       this.header = part.header;
-      this.writer = new SavedWriter(this.store, part.header, wallTimeMs, software);
+      this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software);
     } else if (part.kind !== 'end') {
       this.writer?.take(part);
     }

@@ -9,15 +9,15 @@ import { KvorumError } from '../../base/errors.js';
 /** LevelDB never modifies its table files, so they can be hard-linked and take no extra space. */
 const tableName = /\.(ldb|sst)$/;
 /** Files that the copy does not need and must not share. */
-const leftOut = new Set(['LOCK', 'LOG', 'LOG.old']);
+const excluded = new Set(['LOCK', 'LOG', 'LOG.old']);
 
 export async function copyStore(from: string, to: string): Promise<void> {
   if (!existsSync(from)) {
     throw new KvorumError('CORRUPT', `the store ${from} is missing`, { details: { path: from } });
   }
   try {
-    await removeFolder(to);
-    await copyFolder(from, to);
+    await removeDirectory(to);
+    await copyDirectory(from, to);
   } catch (cause) {
     const { message, code: errno } = cause as NodeJS.ErrnoException;
     const advice =
@@ -27,13 +27,13 @@ export async function copyStore(from: string, to: string): Promise<void> {
   }
 }
 
-async function copyFolder(from: string, to: string): Promise<void> {
+async function copyDirectory(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true, mode: 0o700 });
   for (const entry of await readdir(from, { withFileTypes: true })) {
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (leftOut.has(entry.name)) continue;
-    if (entry.isDirectory()) await copyFolder(source, target);
-    else if (!tableName.test(entry.name) || !(await isShared(source, target))) {
+    if (excluded.has(entry.name)) continue;
+    if (entry.isDirectory()) await copyDirectory(source, target);
+    else if (!tableName.test(entry.name) || !(await tryHardLink(source, target))) {
       await copyFile(source, target, constants.COPYFILE_FICLONE);
       // The original may be read-only.
       await chmod(target, 0o600);
@@ -41,7 +41,7 @@ async function copyFolder(from: string, to: string): Promise<void> {
   }
 }
 
-async function isShared(source: string, target: string): Promise<boolean> {
+async function tryHardLink(source: string, target: string): Promise<boolean> {
   try {
     await link(source, target);
     return true;
@@ -51,6 +51,6 @@ async function isShared(source: string, target: string): Promise<boolean> {
   }
 }
 
-export function removeFolder(path: string): Promise<void> {
+export function removeDirectory(path: string): Promise<void> {
   return rm(path, { recursive: true, force: true });
 }

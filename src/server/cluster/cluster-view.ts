@@ -7,8 +7,8 @@ import { defined } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Configuration, LogIndex } from '../../raft/types.js';
-import type { Member } from '../../wire/clients/answers.js';
-import type { Formation } from '../../wire/commands/entry-codec.js';
+import type { Member } from '../../wire/clients/responses.js';
+import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import {
   decodeMembers,
   encodeMembers,
@@ -17,7 +17,7 @@ import {
   type ClusterMember,
   type ClusterMembers,
 } from '../../wire/commands/members.js';
-import type { MembersAt } from './formation-record.js';
+import type { MembersAt } from './cluster-record.js';
 
 /** A change of a member's address. */
 export interface Move {
@@ -26,14 +26,14 @@ export interface Move {
   readonly to: string;
 }
 
-interface NamedMembers {
+interface ReportedMembers {
   readonly index: LogIndex;
   readonly members: ClusterMembers;
   /**
    * The entry is uncommitted, and either a member was unreachable at its address in it or the reporting peer
    * has withdrawn it.
    */
-  isDoubted: boolean;
+  isSuspect: boolean;
 }
 
 /** The membership that a member reports in its handshake. */
@@ -59,13 +59,13 @@ export class ClusterView {
   private applied: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
   /** The newest committed membership that an authenticated member has reported. */
-  private decided: NamedMembers | undefined;
+  private committed: ReportedMembers | undefined;
   /**
    * The membership that each member reported in its last handshake, if it did not know it to be committed.
    */
-  private readonly undecided = new Map<NodeId, NamedMembers>();
+  private readonly uncommitted = new Map<NodeId, ReportedMembers>();
   /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
-  private readonly notFound = new Set<NodeId>();
+  private readonly unreachable = new Set<NodeId>();
   private admitted: readonly NodeId[] = [];
   private readonly readFrom = new WeakMap<Configuration, ClusterMembers>();
 
@@ -107,7 +107,7 @@ export class ClusterView {
   get others(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
     for (const nodeId of this.admitted) if (!this.isRemoved(nodeId)) ids.add(nodeId);
-    for (const more of [this.applied, this.named?.members]) {
+    for (const more of [this.applied, this.reported?.members]) {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
     ids.delete(this.nodeId);
@@ -117,15 +117,15 @@ export class ClusterView {
     });
     // A replacement often reuses the address of the lost member: dial only the newer of the two.
     const newest = new Map<string | undefined, NodeId>();
-    for (const members of [this.known, this.isNamedNewer ? this.named?.members : undefined]) {
+    for (const members of [this.known, this.isReportedNewer ? this.reported?.members : undefined]) {
       for (const { nodeId } of members?.members ?? []) newest.set(this.addressOf(nodeId), nodeId);
     }
     return others.filter(({ nodeId, address }) => (newest.get(address) ?? nodeId) === nodeId);
   }
 
   addressOf(nodeId: NodeId): string | undefined {
-    const isWhereItWas = this.notFound.has(nodeId) && this.knownIndex > this.appliedIndex;
-    const member = isWhereItWas
+    const usesPreviousAddress = this.unreachable.has(nodeId) && this.knownIndex > this.appliedIndex;
+    const member = usesPreviousAddress
       ? this.applied?.members.find((candidate) => candidate.nodeId === nodeId)
       : this.memberOf(nodeId);
     if (member?.isMoved === true) return member.address;
@@ -139,7 +139,7 @@ export class ClusterView {
     return this.admitted.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
   }
 
-  /** Sets the nodes that may join without a token (`FormationRecord.admits`). */
+  /** Sets the nodes that may join without a token (`ClusterRecord.admits`). */
   admit(nodeIds: readonly NodeId[]): void {
     this.admitted = nodeIds;
   }
@@ -180,9 +180,9 @@ export class ClusterView {
   }
 
   /** The configuration at the start of the log. `payload` is the last applied configuration entry, if any. */
-  firstConfiguration(formation: Formation, payload: Uint8Array | undefined): Configuration {
+  firstConfiguration(bootstrap: BootstrapRecord, payload: Uint8Array | undefined): Configuration {
     return payload === undefined
-      ? this.configurationOf(membersOf(formation))
+      ? this.configurationOf(membersOf(bootstrap))
       : this.readConfiguration(payload);
   }
 
@@ -190,7 +190,7 @@ export class ClusterView {
   apply({ index, payload }: MembersAt): void {
     this.applied = decodeMembers(payload);
     this.appliedIndex = index;
-    this.notFound.clear();
+    this.unreachable.clear();
   }
 
   /**
@@ -198,20 +198,20 @@ export class ClusterView {
    * knows of no change since bootstrap. Returns whether the newest reported membership changed. Throws
    * `CORRUPT`.
    */
-  heard(from: NodeId, claim: MembersClaim | undefined): boolean {
-    const before = this.named;
+  recordClaim(from: NodeId, claim: MembersClaim | undefined): boolean {
+    const before = this.reported;
     if (claim === undefined) {
       // Stop dialing by the earlier report, but keep it for `voters`: a member with a corrupt log also
       // reports no change, so a repair must still wait.
-      const earlier = this.undecided.get(from);
-      if (earlier !== undefined) earlier.isDoubted = true;
-      return this.named !== before;
+      const earlier = this.uncommitted.get(from);
+      if (earlier !== undefined) earlier.isSuspect = true;
+      return this.reported !== before;
     }
-    const named = { index: claim.membersIndex, members: decodeMembers(claim.members), isDoubted: false };
-    this.undecided.delete(from);
-    if (!claim.areMembersDecided) this.undecided.set(from, named);
-    else if (named.index > (this.decided?.index ?? 0)) this.decided = named;
-    return this.named !== before;
+    const reported = { index: claim.membersIndex, members: decodeMembers(claim.members), isSuspect: false };
+    this.uncommitted.delete(from);
+    if (!claim.areMembersDecided) this.uncommitted.set(from, reported);
+    else if (reported.index > (this.committed?.index ?? 0)) this.committed = reported;
+    return this.reported !== before;
   }
 
   /**
@@ -220,22 +220,23 @@ export class ClusterView {
    * the entry again or, for an entry of the local log, until the previous address fails too. Returns whether
    * the address changed.
    */
-  doubt(nodeId: NodeId): boolean {
-    if (this.doubtNamed(nodeId)) return true;
+  markUnreachable(nodeId: NodeId): boolean {
+    if (this.suspectReported(nodeId)) return true;
     if (this.knownIndex <= this.appliedIndex) return false;
     const before = this.addressOf(nodeId);
-    if (!this.notFound.delete(nodeId)) this.notFound.add(nodeId);
+    if (!this.unreachable.delete(nodeId)) this.unreachable.add(nodeId);
     return this.addressOf(nodeId) !== before;
   }
 
-  private doubtNamed(nodeId: NodeId): boolean {
-    const { named } = this;
-    if (named === undefined || named === this.decided) return false;
-    const place = (): string | undefined => this.others.find((other) => other.nodeId === nodeId)?.address;
-    const before = place();
-    named.isDoubted = true;
-    if (place() !== before) return true;
-    named.isDoubted = false;
+  private suspectReported(nodeId: NodeId): boolean {
+    const { reported } = this;
+    if (reported === undefined || reported === this.committed) return false;
+    const dialedAddress = (): string | undefined =>
+      this.others.find((other) => other.nodeId === nodeId)?.address;
+    const before = dialedAddress();
+    reported.isSuspect = true;
+    if (dialedAddress() !== before) return true;
+    reported.isSuspect = false;
     return false;
   }
 
@@ -246,7 +247,7 @@ export class ClusterView {
   follow(configuration: Configuration, index: LogIndex): void {
     this.known = defined(this.readFrom.get(configuration), 'the members of a configuration');
     this.knownIndex = index;
-    this.notFound.clear();
+    this.unreachable.clear();
   }
 
   /**
@@ -265,13 +266,13 @@ export class ClusterView {
    * deposed leader may hold an entry with a higher index that will never be committed.
    */
   get voters(): readonly (readonly NodeId[])[] {
-    const own = { index: this.knownIndex, members: this.current, isDoubted: false };
-    const decided = this.decided === undefined || this.decided.index < own.index ? own : this.decided;
-    const { removed } = decided.members;
-    const later = [...this.undecided.values()].filter(({ index, members: { members } }) => {
-      return index > decided.index && !members.some(({ nodeId }) => removed.includes(nodeId));
+    const own = { index: this.knownIndex, members: this.current, isSuspect: false };
+    const committed = this.committed === undefined || this.committed.index < own.index ? own : this.committed;
+    const { removed } = committed.members;
+    const later = [...this.uncommitted.values()].filter(({ index, members: { members } }) => {
+      return index > committed.index && !members.some(({ nodeId }) => removed.includes(nodeId));
     });
-    return [decided, ...later].flatMap(({ members }) => {
+    return [committed, ...later].flatMap(({ members }) => {
       const { voters, outgoingVoters } = votersOf(members);
       return outgoingVoters === undefined ? [voters] : [voters, outgoingVoters];
     });
@@ -301,17 +302,17 @@ export class ClusterView {
   }
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
-  private get named(): NamedMembers | undefined {
-    let newest = this.decided;
-    for (const named of this.undecided.values()) {
-      if (!named.isDoubted && named.index > (newest?.index ?? 0)) newest = named;
+  private get reported(): ReportedMembers | undefined {
+    let newest = this.committed;
+    for (const reported of this.uncommitted.values()) {
+      if (!reported.isSuspect && reported.index > (newest?.index ?? 0)) newest = reported;
     }
     return newest;
   }
 
   /** Whether a reported membership is newer than the one in the local log. */
-  private get isNamedNewer(): boolean {
-    return (this.named?.index ?? 0) > this.knownIndex;
+  private get isReportedNewer(): boolean {
+    return (this.reported?.index ?? 0) > this.knownIndex;
   }
 
   /** The members of a cluster file, with this node's name replaced by its id. */
@@ -321,8 +322,8 @@ export class ClusterView {
   }
 
   private memberOf(nodeId: NodeId): ClusterMember | undefined {
-    const newestFirst = [this.isNamedNewer ? this.named?.members : undefined, this.known, this.applied];
-    for (const members of [...newestFirst, this.named?.members]) {
+    const newestFirst = [this.isReportedNewer ? this.reported?.members : undefined, this.known, this.applied];
+    for (const members of [...newestFirst, this.reported?.members]) {
       const found = members?.members.find((member) => member.nodeId === nodeId);
       if (found !== undefined) return found;
     }

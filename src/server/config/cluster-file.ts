@@ -10,11 +10,11 @@ import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, ValuesOf } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
-import { defaultFolder } from '../../certificates/folder.js';
+import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { identityAt, isName, nameRule } from '../../certificates/identity.js';
-import type { Member } from '../../wire/clients/answers.js';
+import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
-import { addressFault } from './address.js';
+import { addressProblem } from './address.js';
 import { membersMax } from './members.js';
 import { divideMemory } from './memory-budget.js';
 import {
@@ -61,7 +61,7 @@ const groups = {
 } satisfies Record<SettingGroup, z.ZodType>;
 
 const address = z.string().superRefine((text, context) => {
-  const fault = addressFault(text);
+  const fault = addressProblem(text);
   if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
 });
 
@@ -268,7 +268,7 @@ function tlsOf({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsC
       `${source}: name is missing: with tls the cluster needs a name for its certificates`,
     );
   }
-  const { folder = defaultFolder, clients = 'required', names = {}, ...files } = tls;
+  const { folder = defaultCertDirectory, clients = 'required', names = {}, ...files } = tls;
   const byHost = Object.entries(names).map(([host, path]) => [host.toLowerCase(), path] as const);
   return { cluster: name, folder, files, clients, names: new Map(byHost) };
 }

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { checkSettings, mebibyte } from '../../base/settings.js';
-import { backlogGroups, nodeSettings, type NodeConfig } from './node-config.js';
+import { flushBacklogFactor, nodeSettings, type NodeConfig } from './node-config.js';
 
 export type MemoryPart = 'keys' | 'groups' | 'entries';
 
@@ -17,10 +17,10 @@ export interface MemoryBounds {
 }
 
 /** The values that the operator has set. */
-export type MemoryWishes = { readonly [Name in keyof MemoryBounds]?: number | undefined };
+export type MemoryOptions = { readonly [Name in keyof MemoryBounds]?: number | undefined };
 
 /** One memtable is being flushed while the next one fills. On a slow disk both grow to the backlog limit. */
-const groupsHeld = 2 * backlogGroups;
+const memtablesHeld = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
 const derivedBytesMin = mebibyte;
 
@@ -34,24 +34,24 @@ const { entryCacheBytesMax: entries } = nodeSettings.raft;
  * a restart, and more entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG`
  * if the budget is out of bounds or the parts do not fit.
  */
-export function divideMemory(wishes: MemoryWishes): MemoryBounds {
-  const { budgetBytes } = wishes;
+export function divideMemory(options: MemoryOptions): MemoryBounds {
+  const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
-  const share = budgetBytes === undefined ? 1 : shareOfDefaults(wishes, budgetBytes);
+  const share = budgetBytes === undefined ? 1 : shareOfDefaults(options, budgetBytes);
   const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
-  const groupBytesMax = wishes.groupBytesMax ?? derived(share * group.default);
+  const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
-    (budgetBytes ?? Infinity) - groupsHeld * groupBytesMax - (wishes.cacheBytesMax ?? derivedBytesMin);
+    (budgetBytes ?? Infinity) - memtablesHeld * groupBytesMax - (options.cacheBytesMax ?? derivedBytesMin);
   const entryCacheBytesMax =
-    wishes.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
-  const otherBytes = groupsHeld * groupBytesMax + entryCacheBytesMax;
+    options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
+  const otherBytes = memtablesHeld * groupBytesMax + entryCacheBytesMax;
   const restBytes = budgetBytes === undefined ? cache.default : budgetBytes - otherBytes;
-  const cacheBytesMax = wishes.cacheBytesMax ?? derived(Math.min(restBytes, cache.max));
+  const cacheBytesMax = options.cacheBytesMax ?? derived(Math.min(restBytes, cache.max));
   const sumBytes = otherBytes + cacheBytesMax;
   const parts = { cacheBytesMax, groupBytesMax, entryCacheBytesMax };
   const bounds = { budgetBytes: budgetBytes ?? Math.max(budget.min, sumBytes), ...parts };
-  if (sumBytes > bounds.budgetBytes) throw overBudget(wishes, bounds, sumBytes);
+  if (sumBytes > bounds.budgetBytes) throw overBudget(options, bounds, sumBytes);
   return bounds;
 }
 
@@ -59,7 +59,7 @@ export function divideMemory(wishes: MemoryWishes): MemoryBounds {
 export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, number> {
   return {
     keys: store.cacheBytesMax,
-    groups: groupsHeld * store.groupBytesMax,
+    groups: memtablesHeld * store.groupBytesMax,
     entries: raft.entryCacheBytesMax,
   };
 }
@@ -67,24 +67,24 @@ export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, nu
 /**
  * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
  */
-function shareOfDefaults(wishes: MemoryWishes, budgetBytes: number): number {
-  const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = wishes;
-  const takenBytes = cacheBytesMax + groupsHeld * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
+function shareOfDefaults(options: MemoryOptions, budgetBytes: number): number {
+  const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = options;
+  const takenBytes = cacheBytesMax + memtablesHeld * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
   const wantedBytes =
-    (groupBytesMax === undefined ? groupsHeld * group.default : 0) +
+    (groupBytesMax === undefined ? memtablesHeld * group.default : 0) +
     (entryCacheBytesMax === undefined ? entries.default : 0);
   return Math.min(1, budgetBytes / budget.default, (budgetBytes - takenBytes) / Math.max(1, wantedBytes));
 }
 
-function overBudget(wishes: MemoryWishes, bounds: MemoryBounds, sumBytes: number): KvorumError {
-  const figure = (name: keyof MemoryBounds): string =>
-    `${inWords(bounds[name])} (${wishes[name] === undefined ? 'not set' : 'set'})`;
+function overBudget(options: MemoryOptions, bounds: MemoryBounds, sumBytes: number): KvorumError {
+  const describePart = (name: keyof MemoryBounds): string =>
+    `${formatBytes(bounds[name])} (${options[name] === undefined ? 'not set' : 'set'})`;
   return new KvorumError(
     'CONFIG',
-    `the memory budget is ${inWords(bounds.budgetBytes)}, but its parts take ${inWords(sumBytes)}: store.cacheBytesMax ${figure('cacheBytesMax')}, ${groupsHeld} times store.groupBytesMax ${figure('groupBytesMax')}, raft.entryCacheBytesMax ${figure('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
+    `the memory budget is ${formatBytes(bounds.budgetBytes)}, but its parts take ${formatBytes(sumBytes)}: store.cacheBytesMax ${describePart('cacheBytesMax')}, ${memtablesHeld} times store.groupBytesMax ${describePart('groupBytesMax')}, raft.entryCacheBytesMax ${describePart('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
   );
 }
 
-function inWords(bytes: number): string {
+function formatBytes(bytes: number): string {
   return bytes % mebibyte === 0 ? `${bytes / mebibyte} MiB` : `${bytes.toLocaleString('en')} bytes`;
 }

@@ -107,7 +107,7 @@ const limitsSettings = {
  * Applying pauses when the active memtable reaches this multiple of `groupBytesMax`, which bounds its growth
  * during a slow flush.
  */
-export const backlogGroups = 2;
+export const flushBacklogFactor = 2;
 
 const storeSettings = {
   groupBytesMax: {

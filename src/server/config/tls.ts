@@ -8,12 +8,12 @@ import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Chain } from '../../certificates/chain.js';
 import { Credentials } from '../../certificates/credentials.js';
-import { deniedIn, parseDenyList } from '../../certificates/denied.js';
-import { commonFiles, ownFiles } from '../../certificates/folder.js';
+import { deniedIn, parseDenyList } from '../../certificates/deny-list.js';
+import { commonFiles, identityFiles } from '../../certificates/file-names.js';
 import { uriOf } from '../../certificates/identity.js';
-import { judge, type IdentityRules } from '../../certificates/judge.js';
+import { verifyCertificate, type IdentityRules } from '../../certificates/verify.js';
 import { decodeText, type NamedText } from '../../certificates/pem.js';
-import type { TlsPolicy } from '../../transport/security.js';
+import type { TlsPolicy } from '../../transport/tls-policy.js';
 
 /** Each is absolute or relative to the `folder` of `TlsConfig`, and `{id}` in it stands for the node's id. */
 export interface TlsFiles {
@@ -73,7 +73,7 @@ export function loadTlsPolicy(
   const text = (field: FileField): NamedText => read(files[field], field);
   const texts = { ca: text('ca'), certificate: text('cert'), key: text('key'), passphrase };
   const credentials = new Credentials(texts, nowMs, earlyMs);
-  checkTaken(credentials, certificate);
+  checkOpenSslAccepts(credentials, certificate);
   const rules: IdentityRules = {
     cluster: tls.cluster,
     names: tls.names,
@@ -109,7 +109,7 @@ type FileField = keyof TlsFiles;
 
 function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
   const { authorities, denied } = commonFiles(tls.folder);
-  const { certificate, key } = ownFiles(tls.folder, { kind: 'node', name: nodeId });
+  const { certificate, key } = identityFiles(tls.folder, { kind: 'node', name: nodeId });
   const pathOf = (field: FileField): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
     return name === undefined || isAbsolute(name) ? name : join(tls.folder, name);
@@ -123,7 +123,7 @@ function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
 }
 
 /** OpenSSL has rules of its own, such as which signature digests are too weak. */
-function checkTaken(credentials: Credentials, path: string): void {
+function checkOpenSslAccepts(credentials: Credentials, path: string): void {
   try {
     createSecureContext(credentials.forTls());
   } catch (cause) {
@@ -136,7 +136,7 @@ function checkTaken(credentials: Credentials, path: string): void {
 /** The identity that peers will derive from this node's certificate. */
 function identityOf(chain: Chain, rules: IdentityRules, path: string): Identity {
   try {
-    return judge(chain.leaf, rules, chain);
+    return verifyCertificate(chain.leaf, rules, chain);
   } catch (cause) {
     throw new KvorumError('CONFIG', `${path}: ${(cause as Error).message}`, { cause });
   }

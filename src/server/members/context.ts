@@ -1,7 +1,7 @@
 // The context shared by the membership services, and the leader checks that precede a change.
 
 import type { Millis, NodeId } from '../../base/env.js';
-import type { Membership } from '../cluster/formation-record.js';
+import type { Membership } from '../cluster/cluster-record.js';
 import type { ReplicaContext } from '../replica/context.js';
 
 export interface MemberChangesContext extends Pick<
@@ -39,7 +39,7 @@ export function isSettled({ raft }: Pick<MemberChangesContext, 'raft'>): boolean
  * itself. A new leader starts as if it had just heard from all members, so the test can reject a change but
  * is not enough to allow one.
  */
-export function heardLately(context: MemberChangesContext): (nodeId: NodeId) => boolean {
+export function recentlyActive(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
   const heard = new Map(raft.progress().map(({ peer, heardMs }) => [peer, heardMs]));
   const sinceMs = env.clock.nowMs() - silentMsMax(context);

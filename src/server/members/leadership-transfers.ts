@@ -6,9 +6,9 @@ import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest } from '../../wire/clients/requests.js';
-import { errorAnswer, type Caller } from '../front/caller.js';
+import { errorResponse, type Caller } from '../api/caller.js';
 import { probeApplied } from './applied-probe.js';
-import { heardLately, isLeading, type MemberChangesContext } from './context.js';
+import { recentlyActive, isLeading, type MemberChangesContext } from './context.js';
 
 /** Requests that wait for their target to catch up. */
 const preparingMax = 16;
@@ -41,7 +41,7 @@ export class LeadershipTransfers {
   begin(caller: Caller, { requestId, nodeId, timeoutMs }: ChangeMemberRequest): void {
     const { raft, env, config, peers } = this.context;
     if (nodeId === this.context.nodeId) {
-      caller.answer({ kind: 'memberChanged', requestId });
+      caller.respond({ kind: 'memberChanged', requestId });
       return;
     }
     if (!raft.configuration.voters.includes(nodeId)) {
@@ -92,8 +92,8 @@ export class LeadershipTransfers {
     for (const { caller, requestId, to } of this.waiting.splice(0)) {
       const message = `node ${to} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
       const isDone = leaderId === to;
-      caller.answer(
-        isDone ? { kind: 'memberChanged', requestId } : errorAnswer(requestId, 'TIMEOUT', message),
+      caller.respond(
+        isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message),
       );
     }
   }
@@ -103,12 +103,12 @@ export class LeadershipTransfers {
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
       this.preparing.delete(transfer);
-      caller.answer(
-        errorAnswer(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'),
+      caller.respond(
+        errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'),
       );
       return;
     }
-    const isHeard = heardLately(this.context)(to);
+    const isHeard = recentlyActive(this.context)(to);
     if (isHeard && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
       // The request or its response may have been lost.
       probeApplied(this.context, to);
@@ -117,7 +117,7 @@ export class LeadershipTransfers {
     this.preparing.delete(transfer);
     const why = isHeard ? 'it is behind in applying the log' : 'it is not responding';
     const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
-    caller.answer(errorAnswer(requestId, 'TIMEOUT', message));
+    caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }
 
   private beginRound(peer: NodeId): Preparing['round'] {

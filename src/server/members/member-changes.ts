@@ -1,6 +1,6 @@
 // The leader's side of membership changes: validates requests, proposes one change at a time, and responds
 // once the whole change is applied locally. The cluster secret is never sent to a joining node before its
-// entry is committed. See newcomers.ts for automatic changes, next-members.ts for the resulting
+// entry is committed. See auto-promotion.ts for automatic changes, conf-change.ts for the resulting
 // configuration, and raft/membership-change.ts for joint consensus.
 
 import { assertNever } from '../../base/assert.js';
@@ -10,60 +10,60 @@ import { memberChangesLevel } from '../../kv/format-level.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest, JoinRequest, MembersRequest } from '../../wire/clients/requests.js';
 import { encodeMembers, votersOf, type ClusterMembers } from '../../wire/commands/members.js';
-import { errorAnswer, type AnswerFrame, type Caller } from '../front/caller.js';
-import type { Membership } from '../cluster/formation-record.js';
+import { errorResponse, type ResponseFrame, type Caller } from '../api/caller.js';
+import type { Membership } from '../cluster/cluster-record.js';
 import { removedError } from '../cluster/identity.js';
-import { heardLately, isLeading, isSettled, type MemberChangesContext } from './context.js';
-import { isProved, sealFor } from './introduction.js';
+import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';
+import { hasValidProof, sealFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { memberList } from './member-list.js';
-import { Newcomers, type ExpectedNode } from './newcomers.js';
-import { displacedVoters, memberWith, nextMembers, type MemberChange } from './next-members.js';
+import { AutoPromoter, type ExpectedNode } from './auto-promotion.js';
+import { displacedVoters, memberWith, nextMembers, type MemberChange } from './conf-change.js';
 import { tokenKey } from './token.js';
 
 /** The limit on membership requests waiting for a response. */
 const pendingMax = 16;
 /** Before a change, each majority must have responded within this many heartbeat intervals. */
-const answeredHeartbeats = 3;
+const responseHeartbeats = 3;
 
 export type MemberRequest = MembersRequest | ChangeMemberRequest | JoinRequest;
 
 /** The caller of a change, and the response to send once it is complete. */
-interface Asked {
+interface ChangeRequester {
   readonly caller: Caller;
   readonly requestId: number;
-  answer(): AnswerFrame;
+  answer(): ResponseFrame;
 }
 
-interface Pending extends Asked {
+interface Pending extends ChangeRequester {
   /** The index of the proposed entry, which may not be the last one of the change. */
   readonly index: LogIndex;
 }
 
 export class MemberChanges {
   private readonly context: MemberChangesContext;
-  private readonly newcomers: Newcomers;
+  private readonly promoter: AutoPromoter;
   private readonly transfers: LeadershipTransfers;
   private pending: Pending[] = [];
 
   constructor(context: MemberChangesContext) {
     this.context = context;
-    this.newcomers = new Newcomers(context, (change) => void this.propose(change));
+    this.promoter = new AutoPromoter(context, (change) => void this.propose(change));
     this.transfers = new LeadershipTransfers(context);
   }
 
   /** As `Newcomers.expect`. */
   expect(node: ExpectedNode): void {
-    this.newcomers.expect(node);
+    this.promoter.expect(node);
   }
 
   request(caller: Caller, frame: MemberRequest): void {
     const { requestId } = frame;
     try {
-      this.checkLeads();
+      this.checkIsLeader();
       switch (frame.kind) {
         case 'members':
-          caller.answer({ kind: 'members', requestId, members: memberList(this.context, this.newcomers) });
+          caller.respond({ kind: 'members', requestId, members: memberList(this.context, this.promoter) });
           return;
         case 'changeMember':
           this.change(caller, frame);
@@ -80,7 +80,7 @@ export class MemberChanges {
       if (frame.kind !== 'members' && code !== 'NOT_LEADER' && code !== 'OVERLOADED') {
         this.context.env.report({ kind: 'memberChangeRefused', code, reason: message });
       }
-      caller.answer(errorAnswer(requestId, code, message));
+      caller.respond(errorResponse(requestId, code, message));
     }
   }
 
@@ -104,10 +104,10 @@ export class MemberChanges {
     if (this.pending.length > 0 && isSettled(this.context)) {
       const done = this.pending.filter(({ index }) => index <= raft.configurationIndex);
       this.pending = this.pending.filter(({ index }) => index > raft.configurationIndex);
-      for (const { caller, answer } of done) caller.answer(answer());
+      for (const { caller, answer } of done) caller.respond(answer());
     }
     this.transfers.check();
-    this.newcomers.check();
+    this.promoter.check();
     // A removed leader transfers leadership before it stops.
     if (view.isRemoved(nodeId) && raft.role !== 'leader') fail(removedError(nodeId));
   }
@@ -119,28 +119,32 @@ export class MemberChanges {
   leadershipEnded(): void {
     const message = 'this node lost leadership before the change was committed; retry at the new leader';
     for (const { caller, requestId } of this.pending.splice(0)) {
-      caller.answer(errorAnswer(requestId, 'NOT_LEADER', message));
+      caller.respond(errorResponse(requestId, 'NOT_LEADER', message));
     }
-    this.newcomers.leadershipEnded();
+    this.promoter.leadershipEnded();
   }
 
   private change(caller: Caller, frame: ChangeMemberRequest): void {
     const { requestId, nodeId, by = '', address = '' } = frame;
-    const asked: Asked = { caller, requestId, answer: () => ({ kind: 'memberChanged', requestId }) };
+    const requester: ChangeRequester = {
+      caller,
+      requestId,
+      answer: () => ({ kind: 'memberChanged', requestId }),
+    };
     switch (frame.change) {
       case 'promote':
-        this.newcomers.checkCaughtUp(nodeId);
-        this.make({ kind: 'promote', nodeIds: [nodeId] }, asked);
+        this.promoter.checkCaughtUp(nodeId);
+        this.submit({ kind: 'promote', nodeIds: [nodeId] }, requester);
         return;
       case 'replace':
-        this.newcomers.checkCaughtUp(by);
-        this.make({ kind: 'replace', nodeId, by }, asked);
+        this.promoter.checkCaughtUp(by);
+        this.submit({ kind: 'replace', nodeId, by }, requester);
         return;
       case 'remove':
-        this.make({ kind: 'remove', nodeId }, asked);
+        this.submit({ kind: 'remove', nodeId }, requester);
         return;
       case 'move':
-        this.make({ kind: 'move', nodeId, address }, asked);
+        this.submit({ kind: 'move', nodeId, address }, requester);
         return;
       case 'transfer':
         this.transfers.begin(caller, frame);
@@ -154,7 +158,7 @@ export class MemberChanges {
     const { requestId, tokenId, expiresMs, name, instanceId, address, isLearner, replaces } = frame;
     const { env, formatLevel } = this.context;
     const key = tokenKey(this.context.membership().secret, tokenId, expiresMs);
-    if (!isProved(frame, key)) {
+    if (!hasValidProof(frame, key)) {
       throw new KvorumError(
         'DENIED',
         'the token was not issued by this cluster: create a new one on the machine of a member (kvorum member token)',
@@ -174,17 +178,17 @@ export class MemberChanges {
       );
     }
     const token = { tokenId, expiresMs };
-    const answer = (): AnswerFrame => ({
+    const answer = (): ResponseFrame => ({
       kind: 'joined',
       requestId,
       ...seal(this.membershipOf(instanceId)),
     });
     const change = { kind: 'join', name, instanceId, address, isLearner, replaces, token } as const;
-    this.make(change, { caller, requestId, answer });
+    this.submit(change, { caller, requestId, answer });
   }
 
   /** Proposes the change, or throws if it is not allowed. Responds immediately if it is already in effect. */
-  private make(change: MemberChange, asked: Asked): void {
+  private submit(change: MemberChange, requester: ChangeRequester): void {
     // Checked before proposing, so that a rejected change never takes effect.
     if (this.pending.length >= pendingMax) {
       throw new KvorumError(
@@ -193,7 +197,7 @@ export class MemberChanges {
       );
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
-    this.pending.push({ ...asked, index });
+    this.pending.push({ ...requester, index });
     this.check();
   }
 
@@ -202,20 +206,20 @@ export class MemberChanges {
     const { loop, view, env, peers } = this.context;
     const underWay = 'another membership change is in progress; retry';
     if (!isSettled(this.context)) throw new KvorumError('OVERLOADED', underWay);
-    const around = {
+    const leaderView = {
       wallMs: env.clock.wallMs(),
-      isHeard: heardLately(this.context),
+      isHeard: recentlyActive(this.context),
       isCatchingUp: (peer: string) => peers.isCatchingUp(peer),
       addressOf: (peer: string) => view.addressOf(peer),
     };
-    const next = nextMembers(view.current, change, around);
+    const next = nextMembers(view.current, change, leaderView);
     if (next === undefined) return undefined;
     this.checkSoftware();
-    this.checkAnswers(next, displacedVoters(view.current, next, around));
+    this.checkResponsive(next, displacedVoters(view.current, next, leaderView));
     const proposals = [{ kind: 'configuration' as const, payload: encodeMembers(next) }];
     const result = loop.step({ kind: 'propose', proposals })?.proposal;
     if (result?.accepted === true) return result.firstIndex;
-    if (result?.reason === 'notLeader' || result === undefined) this.checkLeads();
+    if (result?.reason === 'notLeader' || result === undefined) this.checkIsLeader();
     throw new KvorumError(
       'OVERLOADED',
       result?.reason === 'changing' ? underWay : 'the log cannot accept more entries right now; retry',
@@ -225,23 +229,23 @@ export class MemberChanges {
   /**
    * Requires very recent responses from each majority. A member that has just died is detected only later,
    * and a change that depends on it would block itself and every later entry. If the voters change, only
-   * members that can vote count (next-members.ts). A response from before an address change does not count:
+   * members that can vote count (conf-change.ts). A response from before an address change does not count:
    * the member must be connected at its current address.
    */
-  private checkAnswers(next: ClusterMembers, displaced: readonly NodeId[]): void {
+  private checkResponsive(next: ClusterMembers, displaced: readonly NodeId[]): void {
     const { raft, nodeId, env, config, peers, view } = this.context;
     const dialed = view.others.map((other) => other.nodeId);
-    const sinceMs = env.clock.nowMs() - answeredHeartbeats * config.raft.heartbeatIntervalMs;
+    const sinceMs = env.clock.nowMs() - responseHeartbeats * config.raft.heartbeatIntervalMs;
     const { voters, outgoingVoters } = votersOf(next);
-    const answered = new Set([nodeId]);
+    const responsive = new Set([nodeId]);
     for (const { peer, hasAnswered, heardMs } of raft.progress()) {
       if (outgoingVoters !== undefined && peers.isCatchingUp(peer)) continue;
       if (!peers.isUp(peer) || !dialed.includes(peer)) continue;
-      if (hasAnswered && heardMs >= sinceMs) answered.add(peer);
+      if (hasAnswered && heardMs >= sinceMs) responsive.add(peer);
     }
-    for (const voter of displaced) answered.delete(voter);
+    for (const voter of displaced) responsive.delete(voter);
     for (const half of [voters, outgoingVoters ?? voters]) {
-      const missing = half.filter((voter) => !answered.has(voter));
+      const missing = half.filter((voter) => !responsive.has(voter));
       if (2 * missing.length < half.length) continue;
       throw new KvorumError(
         'OVERLOADED',
@@ -262,7 +266,7 @@ export class MemberChanges {
     );
   }
 
-  private checkLeads(): void {
+  private checkIsLeader(): void {
     if (isLeading(this.context)) return;
     const { raft, nodeId } = this.context;
     const who = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;

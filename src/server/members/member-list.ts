@@ -1,13 +1,13 @@
 // Builds the leader's member list for operators: roles, lag, silent members, and what each joining node waits
 // for.
 
-import type { MemberFacts } from '../../wire/clients/answers.js';
+import type { MemberSummary } from '../../wire/clients/responses.js';
 import type { PeerProgress } from '../../raft/raft.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { silentMsMax, type MemberChangesContext } from './context.js';
-import type { Newcomers } from './newcomers.js';
+import type { AutoPromoter } from './auto-promotion.js';
 
-export function memberList(context: MemberChangesContext, newcomers: Newcomers): MemberFacts[] {
+export function memberList(context: MemberChangesContext, promoter: AutoPromoter): MemberSummary[] {
   const { raft, view, nodeId: own } = context;
   const progressOf = new Map(raft.progress().map((progress) => [progress.peer, progress]));
   return view.current.members.map((member) => {
@@ -15,14 +15,14 @@ export function memberList(context: MemberChangesContext, newcomers: Newcomers):
     const progress = progressOf.get(nodeId);
     const entriesBehind = progress === undefined ? 0 : raft.lastIndex - progress.matchIndex;
     const address = view.addressOf(nodeId) ?? member.address;
-    const trouble = nodeId === own ? '' : troubleOf(context, newcomers, member, progress);
+    const trouble = nodeId === own ? '' : warningOf(context, promoter, member, progress);
     return { nodeId, address, role, isLeader: nodeId === own, entriesBehind, trouble };
   });
 }
 
-function troubleOf(
+function warningOf(
   context: MemberChangesContext,
-  newcomers: Newcomers,
+  promoter: AutoPromoter,
   { nodeId, role, replaces }: ClusterMember,
   progress: PeerProgress | undefined,
 ): string {
@@ -33,7 +33,7 @@ function troubleOf(
   }
   if (progress?.mode === 'snapshot') return 'receiving a snapshot';
   if (role !== 'newcomer') return '';
-  if (!newcomers.hasCaughtUp(nodeId)) return 'catching up';
+  if (!promoter.hasCaughtUp(nodeId)) return 'catching up';
   return replaces !== undefined && context.raft.configuration.voters.includes(replaces)
     ? `has caught up; about to replace ${replaces}`
     : 'has caught up; waiting for a second new member to keep the number of voters odd';

@@ -12,7 +12,7 @@ const prefix = 'kvorum-join';
 const idBytes = 8;
 
 /** The default and maximum TTL of a token. */
-export const tokenLife = { defaultMs: 3_600_000, maxMs: 7 * 24 * 3_600_000 } as const;
+export const tokenTtl = { defaultMs: 3_600_000, maxMs: 7 * 24 * 3_600_000 } as const;
 
 export interface JoinToken {
   /** 16 hexadecimal digits. */
@@ -24,9 +24,9 @@ export interface JoinToken {
 }
 
 /** Creates a token in its text form. */
-export function makeToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, lifeMs: number): string {
+export function makeToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, ttlMs: number): string {
   const tokenId = toHex(entropy.bytes(idBytes));
-  const expiresMs = Math.round(clock.wallMs() + lifeMs);
+  const expiresMs = Math.round(clock.wallMs() + ttlMs);
   const key = Buffer.from(tokenKey(secret, tokenId, expiresMs)).toString('base64url');
   return [prefix, tokenId, expiresMs.toString(36), key].join('.');
 }

@@ -2,10 +2,10 @@
 // so that it learns of its removal and responses in flight can arrive.
 
 import type { Millis, Network, NodeId, Timers } from '../../base/env.js';
-import type { Member } from '../../wire/clients/answers.js';
+import type { Member } from '../../wire/clients/responses.js';
 
 /** As long as a leader keeps sending to a removed member (raft/membership.ts). */
-const partingMs: Millis = 10_000;
+const removalGraceMs: Millis = 10_000;
 
 /** All other members, with their current addresses. */
 interface OtherMembers {
@@ -27,7 +27,7 @@ export class Dialing {
   private readonly view: OtherMembers;
   private readonly peers: DialedPeers;
   private readonly addresses = new Map<NodeId, string>();
-  private readonly parting = new Set<NodeId>();
+  private readonly removed = new Set<NodeId>();
   private isOver = false;
 
   constructor(
@@ -54,9 +54,9 @@ export class Dialing {
       network.dial(nodeId, address);
     }
     for (const nodeId of this.addresses.keys()) {
-      if (others.has(nodeId) || this.parting.has(nodeId)) continue;
-      this.parting.add(nodeId);
-      timers.set(partingMs, () => this.part(nodeId));
+      if (others.has(nodeId) || this.removed.has(nodeId)) continue;
+      this.removed.add(nodeId);
+      timers.set(removalGraceMs, () => this.stopDialing(nodeId));
     }
   }
 
@@ -65,8 +65,8 @@ export class Dialing {
     for (const nodeId of this.addresses.keys()) this.network.stopDialing(nodeId);
   }
 
-  private part(nodeId: NodeId): void {
-    this.parting.delete(nodeId);
+  private stopDialing(nodeId: NodeId): void {
+    this.removed.delete(nodeId);
     if (this.isOver || this.view.others.some((member) => member.nodeId === nodeId)) return;
     this.addresses.delete(nodeId);
     this.peers.forget(nodeId);

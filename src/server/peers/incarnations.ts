@@ -9,7 +9,7 @@
 
 import type { NodeId } from '../../base/env.js';
 
-interface Heard {
+interface PeerProcesses {
   /** The process that authenticated last. */
   current: string;
   /** When it last authenticated, on the same logical clock as `challenge`. */
@@ -30,7 +30,7 @@ const replacedMax = 64;
 export type ProvedStep = 'known' | 'newer' | 'late' | 'twice';
 
 export class Incarnations {
-  private readonly heardByPeer = new Map<NodeId, Heard>();
+  private readonly processesByPeer = new Map<NodeId, PeerProcesses>();
   private count = 0;
 
   /** The logical time at which a new link's nonce is generated. */
@@ -43,25 +43,25 @@ export class Incarnations {
    * listens at the member's address, which breaks the tie between two live processes.
    */
   proved(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): ProvedStep {
-    const heard = this.heardByPeer.get(nodeId);
+    const processes = this.processesByPeer.get(nodeId);
     const provedAt = ++this.count;
-    if (heard === undefined) {
-      this.heardByPeer.set(nodeId, { current: incarnation, provedAt, wasReset: false, replaced: [] });
+    if (processes === undefined) {
+      this.processesByPeer.set(nodeId, { current: incarnation, provedAt, wasReset: false, replaced: [] });
       return 'newer';
     }
-    if (incarnation === heard.current) {
-      heard.provedAt = provedAt;
+    if (incarnation === processes.current) {
+      processes.provedAt = provedAt;
       return 'known';
     }
-    if (challengedAt < heard.provedAt) return 'late';
-    const place = heard.replaced.indexOf(incarnation);
-    if (place >= 0 && !isDialed) return 'twice';
-    if (place >= 0) heard.replaced.splice(place, 1);
-    heard.replaced.push(heard.current);
-    if (heard.replaced.length > replacedMax) heard.replaced.shift();
-    heard.current = incarnation;
-    heard.provedAt = provedAt;
-    heard.wasReset = false;
+    if (challengedAt < processes.provedAt) return 'late';
+    const position = processes.replaced.indexOf(incarnation);
+    if (position >= 0 && !isDialed) return 'twice';
+    if (position >= 0) processes.replaced.splice(position, 1);
+    processes.replaced.push(processes.current);
+    if (processes.replaced.length > replacedMax) processes.replaced.shift();
+    processes.current = incarnation;
+    processes.provedAt = provedAt;
+    processes.wasReset = false;
     return 'newer';
   }
 
@@ -69,10 +69,10 @@ export class Incarnations {
    * Whether the member's acknowledgements must be retracted because it lost data. True at most once per
    * process.
    */
-  takesBack(nodeId: NodeId, catchingUp: boolean): boolean {
-    const heard = this.heardByPeer.get(nodeId);
-    if (heard === undefined || !catchingUp || heard.wasReset) return false;
-    heard.wasReset = true;
+  claimReset(nodeId: NodeId, catchingUp: boolean): boolean {
+    const processes = this.processesByPeer.get(nodeId);
+    if (processes === undefined || !catchingUp || processes.wasReset) return false;
+    processes.wasReset = true;
     return true;
   }
 }

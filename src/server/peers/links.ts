@@ -3,7 +3,7 @@
 import type { LinkId, NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { PeerHello } from '../../wire/peers/frames.js';
-import type { Greeting } from '../../wire/peers/proof-input.js';
+import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 
 /**
  * The handshake stage. `hello`: waiting for the hello. `proof`: waiting for the other side's proof. `empty`:
@@ -17,7 +17,7 @@ export interface PeerLink {
   /** When this side's nonce was generated, on the logical clock of `Incarnations`. */
   readonly challengedAt: number;
   stage: Stage;
-  greeting: Greeting | undefined;
+  handshake: HandshakeContext | undefined;
   /** The process at the other end. Empty until it has authenticated. */
   incarnation: string;
 }
@@ -38,5 +38,5 @@ export interface Inbound extends PeerLink {
   /** A message with a higher term than this triggers the term check. */
   termMax: Term;
   /** The term that the other side stated in its handshake. */
-  termGreeted: Term;
+  handshakeTerm: Term;
 }

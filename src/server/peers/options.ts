@@ -4,10 +4,10 @@
 import type { Entropy, Network, NodeId, Report, Timers } from '../../base/env.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
-import type { PeerFormation, PeerHello, PeerRefusal, StateHashFrame } from '../../wire/peers/frames.js';
+import type { PeerBootstrap, PeerHello, PeerRejection, StateHashFrame } from '../../wire/peers/frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import type { NodeEvent } from '../events.js';
-import type { OwnSide, ProvedPeer } from './own-side.js';
+import type { LocalPeerIdentity, AuthenticatedPeer } from './local-identity.js';
 
 export interface PeersOptions {
   readonly network: Network;
@@ -20,35 +20,35 @@ export interface PeersOptions {
    */
   readonly certifiedCluster: string | undefined;
   /** This node's current identity. When it changes, call `reconnectAll` so that no older link survives. */
-  own(): OwnSide;
+  own(): LocalPeerIdentity;
   /**
    * Validates an unauthenticated hello. A rejection closes the link, and its message is sent to the other
    * side.
    */
-  judgeHello(hello: PeerHello): PeerRefusal | undefined;
-  /** Validates an authenticated member, in the same way as `judgeHello`. */
-  judge(peer: ProvedPeer): PeerRefusal | undefined;
+  checkHello(hello: PeerHello): PeerRejection | undefined;
+  /** Validates an authenticated member, in the same way as `checkHello`. */
+  checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined;
   /** A member has just authenticated. `hasLost` means that it retracts its earlier acknowledgements. */
-  heard(peer: ProvedPeer, hasLost: boolean): void;
+  authenticated(peer: AuthenticatedPeer, hasLost: boolean): void;
   /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyGone`. */
   empty(hello: PeerHello): void;
   emptyGone(peer: NodeId): void;
   /** The node at a peer's address rejected this node, which has no cluster yet. */
-  turnedAway(refusal: PeerRefusal): void;
+  rejected(rejection: PeerRejection): void;
   /** An authenticated member reports that this node was removed. */
   removed(): void;
   /**
    * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
    * yet.
    */
-  formation(peer: NodeId, frame: PeerFormation): void;
+  formation(peer: NodeId, frame: PeerBootstrap): void;
   /** The frame that makes the node with this instance id a member, or `undefined` if it is not one yet. */
-  formationFrame(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerFormation | undefined;
+  formationFrame(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined;
   /** Messages can be sent to the peer: both nodes are members of the same bootstrapped cluster. */
   up(peer: NodeId): void;
   down(peer: NodeId): void;
   /** The peer has a link to this node, but has been unreachable at its own address for a while. */
-  unreached(peer: NodeId): void;
+  unreachable(peer: NodeId): void;
   currentTerm(): Term;
   message(message: Message): void;
   /** Handles a snapshot frame from an authenticated member. An exception closes the link. */

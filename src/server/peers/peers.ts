@@ -11,7 +11,7 @@
 //
 // Neither side reveals its state before the other has authenticated. An attacker that dials a member or
 // listens at its address learns only a node id and that link's nonces. Nodes without a cluster have nothing
-// to prove; see server/life/forming.ts.
+// to prove; see server/lifecycle/bootstrap.ts.
 
 import { assertNever } from '../../base/assert.js';
 import { isSameBytes } from '../../base/bytes.js';
@@ -20,41 +20,47 @@ import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
 import {
-  decodeGreeting,
+  decodeHandshake,
   decodePeerFrames,
   encodePeerFrames,
   encodePeerMessages,
 } from '../../wire/peers/codec.js';
 import {
   proofBytes,
-  type GreetingFrame,
+  type HandshakeFrame,
   type PeerFrame,
   type PeerHello,
   type PeerRaft,
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
-import type { Greeting } from '../../wire/peers/proof-input.js';
+import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { Incarnations } from './incarnations.js';
 import {
   checkFirstProof,
   checkProof,
   firstProof,
-  greetingOf,
+  handshakeOf,
   helloOf,
   proofOf,
-  provedPeer,
-} from './own-side.js';
+  authenticatedPeer,
+} from './local-identity.js';
 import type { Inbound, Outbound, PeerLink } from './links.js';
-import { asError, refuseAddressee, refuseIdentity, refuseTwin, secondHello } from './refusals.js';
-import type { MemberSide, ProvedPeer } from './own-side.js';
+import {
+  asError,
+  checkAddressee,
+  checkPeerIdentity,
+  duplicateProcessRejection,
+  secondHello,
+} from './rejections.js';
+import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
 
 /** Limits how long a link can occupy a slot without authenticating. */
-export const greetingTimeoutMs = 5_000;
+export const handshakeTimeoutMs = 5_000;
 /** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
-const unreachedMsMax = 10_000;
-const notGreeted = 'the peer did not complete the handshake in time';
+const unreachableMsMax = 10_000;
+const handshakeTimedOut = 'the peer did not complete the handshake in time';
 /**
  * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
  * id.
@@ -67,7 +73,7 @@ const echoesMax = 16;
  */
 export const termJumpMax = 1_000_000;
 
-export interface PeerFigures {
+export interface PeerStats {
   readonly dialed: number;
   readonly accepted: number;
   readonly waitingBytes: number;
@@ -110,13 +116,13 @@ export class Peers {
   }
 
   /** The source host of the peer's inbound link. For diagnostics only. */
-  cameFrom(peer: NodeId): string | undefined {
+  remoteHostOf(peer: NodeId): string | undefined {
     const inbound = this.inboundByPeer.get(peer);
     return inbound === undefined ? undefined : this.options.network.originOf(inbound.link)?.address;
   }
 
   /** Link counts by direction, and unsent bytes. For diagnostics only. */
-  get figures(): PeerFigures {
+  get stats(): PeerStats {
     let waitingBytes = 0;
     for (const link of this.outboundByLink.keys()) waitingBytes += this.options.network.bufferedBytes(link);
     return { dialed: this.outboundByLink.size, accepted: this.inboundByLink.size, waitingBytes };
@@ -127,19 +133,19 @@ export class Peers {
   }
 
   dialed(link: LinkId, peer: NodeId): void {
-    const refusal = this.refuseCertificate(link, peer);
-    if (refusal !== undefined) {
-      this.options.report({ kind: 'peerLinkClosed', link, code: refusal.code, message: refusal.message });
-      this.options.network.close(link, refusal.message.slice(0, 120));
+    const rejection = this.checkCertificate(link, peer);
+    if (rejection !== undefined) {
+      this.options.report({ kind: 'peerLinkClosed', link, code: rejection.code, message: rejection.message });
+      this.options.network.close(link, rejection.message.slice(0, 120));
       return;
     }
     const outbound: Outbound = {
       peer,
       link,
-      hello: helloOf(this.options.own(), peer, this.drawNonce()),
+      hello: helloOf(this.options.own(), peer, this.newNonce()),
       challengedAt: this.incarnations.challenge(),
       stage: 'hello',
-      greeting: undefined,
+      handshake: undefined,
       incarnation: '',
       formatLevelMax: 0,
       instanceId: '',
@@ -149,9 +155,9 @@ export class Peers {
     this.outboundByPeer.set(peer, outbound);
     this.outboundByLink.set(link, outbound);
     this.options.network.send(link, encodePeerFrames([outbound.hello]));
-    this.options.timers.set(greetingTimeoutMs, () => {
+    this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = outbound.stage === 'proved' || outbound.stage === 'empty';
-      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, notGreeted);
+      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimedOut);
     });
   }
 
@@ -160,17 +166,17 @@ export class Peers {
       link,
       challengedAt: this.incarnations.challenge(),
       stage: 'hello',
-      greeting: undefined,
+      handshake: undefined,
       incarnation: '',
       peer: undefined,
       nonce: undefined,
       termMax: 0,
-      termGreeted: 0,
+      handshakeTerm: 0,
     };
     this.inboundByLink.set(link, inbound);
-    this.options.timers.set(greetingTimeoutMs, () => {
+    this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = inbound.stage === 'proved' || this.isBetweenEmpty(inbound);
-      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, notGreeted);
+      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimedOut);
     });
   }
 
@@ -228,11 +234,11 @@ export class Peers {
       if (inbound?.stage === 'proved') {
         for (const frame of decodePeerFrames(message)) {
           if (this.inboundByLink.get(link) !== inbound) return;
-          this.receiveProved(inbound, frame);
+          this.receiveAuthenticated(inbound, frame);
         }
         return;
       }
-      for (const frame of decodeGreeting(message)) this.receiveGreeting(link, frame);
+      for (const frame of decodeHandshake(message)) this.receiveHandshake(link, frame);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       this.options.report({ kind: 'peerLinkClosed', link, code: error.code, message: error.message });
@@ -241,10 +247,10 @@ export class Peers {
   }
 
   /** Call after members were added: a connected node that has no cluster yet may be one of them. */
-  tellNewcomers(): void {
+  sendBootstrapToEmptyPeers(): void {
     if (this.options.own().kind !== 'member') return;
     for (const { peer, stage } of this.outboundByPeer.values())
-      if (stage === 'empty') this.tellFormation(peer);
+      if (stage === 'empty') this.sendBootstrap(peer);
   }
 
   /** Closes the outbound link because the peer's address has changed. */
@@ -262,7 +268,7 @@ export class Peers {
   }
 
   /** Closes the authenticated inbound links, so that each peer repeats its handshake with current claims. */
-  hearAnew(reason: string): void {
+  closeInbound(reason: string): void {
     for (const { link } of [...this.inboundByPeer.values()]) this.close(link, reason);
   }
 
@@ -272,14 +278,14 @@ export class Peers {
       this.close(link, reason);
   }
 
-  private refuseCertificate(link: LinkId, nodeId: NodeId): KvorumError | undefined {
+  private checkCertificate(link: LinkId, nodeId: NodeId): KvorumError | undefined {
     const { certifiedCluster, network } = this.options;
     return certifiedCluster === undefined
       ? undefined
-      : refuseIdentity(certifiedCluster, nodeId, network.identityOf(link));
+      : checkPeerIdentity(certifiedCluster, nodeId, network.identityOf(link));
   }
 
-  private drawNonce(): Uint8Array {
+  private newNonce(): Uint8Array {
     return this.options.entropy.bytes(proofBytes);
   }
 
@@ -289,29 +295,29 @@ export class Peers {
 
   // ---- handshake
 
-  private receiveGreeting(link: LinkId, frame: GreetingFrame): void {
+  private receiveHandshake(link: LinkId, frame: HandshakeFrame): void {
     const outbound = this.outboundByLink.get(link);
     if (outbound !== undefined) this.receiveOutbound(outbound, frame);
     const inbound = this.inboundByLink.get(link);
     if (inbound !== undefined) this.receiveInbound(inbound, frame);
   }
 
-  private receiveOutbound(outbound: Outbound, frame: GreetingFrame): void {
+  private receiveOutbound(outbound: Outbound, frame: HandshakeFrame): void {
     switch (frame.kind) {
       case 'hello':
-        this.answered(outbound, frame);
+        this.handleAcceptorHello(outbound, frame);
         return;
       case 'proof': {
         const own = this.options.own();
-        const { greeting } = outbound;
-        if (outbound.stage !== 'proof' || greeting === undefined || own.kind !== 'member') {
+        const { handshake } = outbound;
+        if (outbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
           throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected proof`);
         }
-        checkProof(own, 'acceptor', greeting, frame);
-        const peer = provedPeer(greeting.acceptor, frame);
-        const refusal = this.options.judge(peer);
-        if (refusal !== undefined) throw asError(refusal);
-        if (!this.isLiving(outbound, peer, true)) return;
+        checkProof(own, 'acceptor', handshake, frame);
+        const peer = authenticatedPeer(handshake.acceptor, frame);
+        const rejection = this.options.checkPeer(peer);
+        if (rejection !== undefined) throw asError(rejection);
+        if (!this.isCurrentProcess(outbound, peer, true)) return;
         outbound.stage = 'proved';
         outbound.formatLevelMax = peer.formatLevelMax;
         this.proved(outbound, peer);
@@ -320,7 +326,7 @@ export class Peers {
       }
       case 'refusal':
         // A member does not act on an unauthenticated rejection. It only logs the message.
-        if (this.options.own().kind === 'unformed') this.options.turnedAway(frame);
+        if (this.options.own().kind === 'unformed') this.options.rejected(frame);
         else if (frame.code === 'removed' && outbound.stage === 'proved') this.options.removed();
         throw asError(frame, `node ${outbound.peer} rejected this node: `);
       case 'formation':
@@ -334,7 +340,7 @@ export class Peers {
   }
 
   /** Handles the acceptor's hello on an outbound link. */
-  private answered(outbound: Outbound, hello: PeerHello): void {
+  private handleAcceptorHello(outbound: Outbound, hello: PeerHello): void {
     const { peer } = outbound;
     if (outbound.stage !== 'hello') throw secondHello();
     if (hello.nodeId !== peer) {
@@ -343,41 +349,41 @@ export class Peers {
         `found node ${hello.nodeId} at the address of node ${peer}: check the cluster file`,
       );
     }
-    const refusal = this.options.judgeHello(hello);
-    if (refusal !== undefined) throw asError(refusal);
+    const rejection = this.options.checkHello(hello);
+    if (rejection !== undefined) throw asError(rejection);
     const own = this.options.own();
     if (own.kind === 'unformed' || hello.instanceId !== undefined) {
       outbound.stage = 'empty';
       outbound.instanceId = hello.instanceId ?? '';
-      if (own.kind === 'member') this.tellFormation(peer);
+      if (own.kind === 'member') this.sendBootstrap(peer);
       else if (hello.instanceId !== undefined) this.options.empty(hello);
       return;
     }
-    outbound.greeting = greetingOf(own, outbound.hello, hello);
-    checkFirstProof(own, outbound.greeting);
+    outbound.handshake = handshakeOf(own, outbound.hello, hello);
+    checkFirstProof(own, outbound.handshake);
     outbound.stage = 'proof';
-    this.options.network.send(outbound.link, encodePeerFrames([proofOf(own, 'dialer', outbound.greeting)]));
+    this.options.network.send(outbound.link, encodePeerFrames([proofOf(own, 'dialer', outbound.handshake)]));
   }
 
-  private receiveInbound(inbound: Inbound, frame: GreetingFrame): void {
+  private receiveInbound(inbound: Inbound, frame: HandshakeFrame): void {
     switch (frame.kind) {
       case 'hello':
-        this.introduced(inbound, frame);
+        this.handleDialerHello(inbound, frame);
         return;
       case 'proof': {
         const own = this.options.own();
-        const { greeting } = inbound;
-        if (inbound.stage !== 'proof' || greeting === undefined || own.kind !== 'member') {
+        const { handshake } = inbound;
+        if (inbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
           throw new KvorumError('PROTOCOL', 'the peer sent an unexpected proof');
         }
-        checkProof(own, 'dialer', greeting, frame);
-        this.admit(inbound, own, provedPeer(greeting.dialer, frame), greeting);
+        checkProof(own, 'dialer', handshake, frame);
+        this.admit(inbound, own, authenticatedPeer(handshake.dialer, frame), handshake);
         return;
       }
       case 'formation': {
         const { peer } = inbound;
-        const asked = peer === undefined ? undefined : this.outboundByPeer.get(peer)?.hello.nonce;
-        const isOurs = frame.echoes.some((echo) => asked !== undefined && isSameBytes(echo, asked));
+        const sentNonce = peer === undefined ? undefined : this.outboundByPeer.get(peer)?.hello.nonce;
+        const isOurs = frame.echoes.some((echo) => sentNonce !== undefined && isSameBytes(echo, sentNonce));
         if (peer === undefined || inbound.stage !== 'empty' || !isOurs) {
           throw new KvorumError(
             'PROTOCOL',
@@ -395,26 +401,26 @@ export class Peers {
   }
 
   /** Handles the dialer's hello on an inbound link. Its contents are not authenticated yet. */
-  private introduced(inbound: Inbound, hello: PeerHello): void {
+  private handleDialerHello(inbound: Inbound, hello: PeerHello): void {
     if (inbound.stage !== 'hello') throw secondHello();
     const own = this.options.own();
-    const strange = this.refuseCertificate(inbound.link, hello.nodeId);
-    if (strange !== undefined) throw strange;
-    const refusal = refuseAddressee(own, hello) ?? this.options.judgeHello(hello);
-    if (refusal !== undefined) {
-      this.options.network.send(inbound.link, encodePeerFrames([refusal]));
-      throw asError(refusal);
+    const certificateError = this.checkCertificate(inbound.link, hello.nodeId);
+    if (certificateError !== undefined) throw certificateError;
+    const rejection = checkAddressee(own, hello) ?? this.options.checkHello(hello);
+    if (rejection !== undefined) {
+      this.options.network.send(inbound.link, encodePeerFrames([rejection]));
+      throw asError(rejection);
     }
     inbound.peer = hello.nodeId;
-    const answer = helloOf(own, hello.nodeId, this.drawNonce());
+    const response = helloOf(own, hello.nodeId, this.newNonce());
     const isMember = own.kind === 'member' && hello.instanceId === undefined;
     inbound.stage = isMember ? 'proof' : 'empty';
-    if (isMember) inbound.greeting = greetingOf(own, hello, answer);
+    if (isMember) inbound.handshake = handshakeOf(own, hello, response);
     if (hello.instanceId !== undefined) inbound.nonce = hello.nonce;
-    const proof = isMember && inbound.greeting && firstProof(own, inbound.greeting);
-    const frames = [proof instanceof Uint8Array ? { ...answer, proof } : answer];
+    const proof = isMember && inbound.handshake && firstProof(own, inbound.handshake);
+    const frames = [proof instanceof Uint8Array ? { ...response, proof } : response];
     this.options.network.send(inbound.link, encodePeerFrames(frames));
-    if (own.kind === 'member' && !isMember) this.tellFormation(hello.nodeId);
+    if (own.kind === 'member' && !isMember) this.sendBootstrap(hello.nodeId);
   }
 
   /**
@@ -422,7 +428,7 @@ export class Peers {
    * impostor that merely claims the node's id cannot receive it. It echoes the nonces that the node sent to
    * this address, so the node can verify the sender.
    */
-  private tellFormation(peer: NodeId): void {
+  private sendBootstrap(peer: NodeId): void {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'empty') return;
     const echoes: Uint8Array[] = [];
@@ -435,16 +441,21 @@ export class Peers {
   }
 
   /** Starts accepting messages on an inbound link whose dialer has authenticated. */
-  private admit(inbound: Inbound, own: MemberSide, peer: ProvedPeer, greeting: Greeting): void {
+  private admit(
+    inbound: Inbound,
+    own: MemberIdentity,
+    peer: AuthenticatedPeer,
+    handshake: HandshakeContext,
+  ): void {
     const { link } = inbound;
-    const refusal = this.options.judge(peer);
-    if (refusal !== undefined) {
+    const rejection = this.options.checkPeer(peer);
+    if (rejection !== undefined) {
       // Include this node's claim: from it, a node whose software is too old learns that, and stops.
-      const frames = [proofOf(own, 'acceptor', greeting), refusal];
+      const frames = [proofOf(own, 'acceptor', handshake), rejection];
       this.options.network.send(link, encodePeerFrames(frames));
-      throw asError(refusal);
+      throw asError(rejection);
     }
-    if (!this.isLiving(inbound, peer, false)) return;
+    if (!this.isCurrentProcess(inbound, peer, false)) return;
     const older = this.inboundByPeer.get(peer.nodeId);
     if (older !== undefined && older.challengedAt > inbound.challengedAt) {
       this.close(link, 'the same node already has a newer link');
@@ -452,10 +463,10 @@ export class Peers {
     }
     if (older !== undefined) this.close(older.link, 'replaced by a newer link from the same node');
     inbound.stage = 'proved';
-    inbound.termGreeted = peer.currentTerm ?? 0;
+    inbound.handshakeTerm = peer.currentTerm ?? 0;
     this.inboundByPeer.set(peer.nodeId, inbound);
     this.options.network.admit(link);
-    this.options.network.send(link, encodePeerFrames([proofOf(own, 'acceptor', greeting)]));
+    this.options.network.send(link, encodePeerFrames([proofOf(own, 'acceptor', handshake)]));
     this.proved(inbound, peer);
     this.expectReachable(inbound, peer.nodeId);
   }
@@ -465,26 +476,30 @@ export class Peers {
    * can respond. So a peer that stays unreachable must repeat its handshake.
    */
   private expectReachable(inbound: Inbound, peer: NodeId): void {
-    this.options.timers.set(unreachedMsMax, () => {
+    this.options.timers.set(unreachableMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
       if (this.isUp(peer)) return this.expectReachable(inbound, peer);
       this.close(inbound.link, 'repeat the handshake: this node cannot reach the dialer at its address');
-      this.options.unreached(peer);
+      this.options.unreachable(peer);
     });
   }
 
   /** Returns whether the process at the other end is the peer's current one. If not, the link is closed. */
-  private isLiving(at: PeerLink, { nodeId, incarnation }: ProvedPeer, isDialed: boolean): boolean {
+  private isCurrentProcess(
+    at: PeerLink,
+    { nodeId, incarnation }: AuthenticatedPeer,
+    isDialed: boolean,
+  ): boolean {
     const step = this.incarnations.proved(nodeId, incarnation, at.challengedAt, isDialed);
     switch (step) {
       case 'late':
         this.close(at.link, 'another process of the node has authenticated meanwhile: repeat the handshake');
         return false;
       case 'twice': {
-        const refusal = refuseTwin(nodeId);
+        const rejection = duplicateProcessRejection(nodeId);
         this.options.report({ kind: 'peerTwice', peer: nodeId });
-        this.options.network.send(at.link, encodePeerFrames([refusal]));
-        throw asError(refusal);
+        this.options.network.send(at.link, encodePeerFrames([rejection]));
+        throw asError(rejection);
       }
       case 'newer':
         at.incarnation = incarnation;
@@ -498,11 +513,11 @@ export class Peers {
     }
   }
 
-  private proved({ link }: PeerLink, peer: ProvedPeer): void {
+  private proved({ link }: PeerLink, peer: AuthenticatedPeer): void {
     if (peer.catchingUp) this.catchingUp.add(peer.nodeId);
     else this.catchingUp.delete(peer.nodeId);
-    const hasLost = this.incarnations.takesBack(peer.nodeId, peer.catchingUp);
-    if (this.has(link)) this.options.heard(peer, hasLost);
+    const hasLost = this.incarnations.claimReset(peer.nodeId, peer.catchingUp);
+    if (this.has(link)) this.options.authenticated(peer, hasLost);
   }
 
   /** Closes all links to and from the peer's other processes. */
@@ -518,7 +533,7 @@ export class Peers {
 
   // ---- messages
 
-  private receiveProved(inbound: Inbound, frame: PeerFrame): void {
+  private receiveAuthenticated(inbound: Inbound, frame: PeerFrame): void {
     const { peer = '' } = inbound;
     switch (frame.kind) {
       case 'raft':
@@ -549,7 +564,7 @@ export class Peers {
   }
 
   private checkTerm(inbound: Inbound, term: Term): void {
-    const known = Math.max(this.options.currentTerm(), inbound.termGreeted);
+    const known = Math.max(this.options.currentTerm(), inbound.handshakeTerm);
     inbound.termMax = known + termJumpMax;
     if (term <= inbound.termMax) return;
     const { peer = '' } = inbound;

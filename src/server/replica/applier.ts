@@ -8,7 +8,7 @@ import type { ClientCommand, CommandResult, EntryTimes } from '../../kv/commands
 import type { EntryToApply } from '../../kv/state-machine.js';
 import type { StoreRange } from '../../kv/store.js';
 import type { LogEntry, LogIndex, Term } from '../../raft/types.js';
-import { decodeEntryPayload, decodeFormation } from '../../wire/commands/entry-codec.js';
+import { decodeEntryPayload, decodeBootstrap } from '../../wire/commands/entry-codec.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
 
@@ -97,7 +97,7 @@ export class Applier {
       if (!this.halted) this.slice();
     };
     if (isLong) this.context.env.timers.defer(run);
-    else this.context.env.timers.atTurnEnd(run);
+    else this.context.env.timers.atTickEnd(run);
   }
 
   private slice(): void {
@@ -141,7 +141,7 @@ export class Applier {
       const nothing = { index, term, times: undefined, commands: [] };
       if (entry.kind === 'noop') return nothing;
       if (index > 1) return { ...nothing, configuration: entry.payload };
-      return { ...nothing, formatLevel: decodeFormation(entry.payload).formatLevel };
+      return { ...nothing, formatLevel: decodeBootstrap(entry.payload).formatLevel };
     }
     const own = this.host.ownEntries.batchOf(index, term);
     if (own !== undefined) {

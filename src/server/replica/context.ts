@@ -8,31 +8,31 @@ import type { OrderedStore } from '../../kv/store.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { Wal } from '../../storage/wal/wal.js';
-import type { Formation } from '../../wire/commands/entry-codec.js';
-import type { LeaderNotice } from '../../wire/clients/answers.js';
+import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
+import type { LeaderNotice } from '../../wire/clients/responses.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { ServerEnv } from '../events.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
-import type { Membership } from '../cluster/formation-record.js';
+import type { Membership } from '../cluster/cluster-record.js';
 import type { RaftLoop } from './loop.js';
 
 /** The dependencies and callbacks that the node supplies to a replica. */
-export interface ReplicaSurroundings {
+export interface ReplicaDependencies {
   readonly env: ServerEnv;
   readonly nodeId: NodeId;
   readonly config: NodeConfig;
   /** The format levels that this node supports. */
   readonly software: Software;
-  readonly formation: Formation;
+  readonly formation: BootstrapRecord;
   readonly stateMachine: StateMachine;
   readonly store: OrderedStore;
   readonly wal: Wal;
-  readonly clients: { notifyLeader(notice: LeaderNotice): void; greetAgain(): void };
+  readonly clients: { notifyLeader(notice: LeaderNotice): void; resendHello(): void };
   readonly peers: Pick<
     Peers,
-    'send' | 'isUp' | 'cameFrom' | 'sendSnapshot' | 'sendStateHash' | 'formatLevelMaxOf' | 'isCatchingUp'
+    'send' | 'isUp' | 'remoteHostOf' | 'sendSnapshot' | 'sendStateHash' | 'formatLevelMaxOf' | 'isCatchingUp'
   >;
   /** The members and their addresses. The replica updates it from the log. */
   readonly view: ClusterView;
@@ -50,7 +50,7 @@ export interface ReplicaSurroundings {
   wake(): void;
 }
 
-export interface ReplicaContext extends ReplicaSurroundings {
+export interface ReplicaContext extends ReplicaDependencies {
   readonly raft: Raft;
   readonly loop: Pick<RaftLoop, 'step' | 'truncatePrefix'>;
   /** The format level of the local state. The cluster may already be at a higher one. */

@@ -3,7 +3,7 @@
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Contradiction } from '../../raft/io.js';
+import type { LogDivergence } from '../../raft/io.js';
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { HashDifference } from './hash-comparison.js';
@@ -15,7 +15,7 @@ import type { HashDifference } from './hash-comparison.js';
 export type Diverged = 'history' | 'state' | 'log';
 
 /** For a member whose committed entry is missing from the leader's log. */
-export function historyError(contradiction: Contradiction): KvorumError {
+export function historyError(contradiction: LogDivergence): KvorumError {
   const { memberId, leaderId, index, memberTerm, leaderTerm, term } = contradiction;
   const own = memberTerm === undefined ? '' : ` in term ${memberTerm}`;
   const other =
@@ -42,10 +42,7 @@ export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): K
 }
 
 /** For a member whose log ends before an index that it acknowledged to the heartbeat's sender. */
-export function forgottenError(
-  { from, to, term, leaderCommit }: Heartbeat,
-  lastIndex: LogIndex,
-): KvorumError {
+export function rollbackError({ from, to, term, leaderCommit }: Heartbeat, lastIndex: LogIndex): KvorumError {
   return new KvorumError(
     'DIVERGED',
     `node ${to} acknowledged entry ${leaderCommit} to node ${from}, the leader of term ${term}, but its log ends at ${lastIndex}: its disk was rolled back; find out why; at its next start the node restores its log from the other members`,

@@ -9,7 +9,7 @@
 //
 // Hashes are compared only for the same format level and entry term. A member with a different entry at the
 // index has a different history rather than a wrong state. The Raft core detects that
-// (raft/contradictions.ts), and such data must not be replaced, since it may be the only copy. The comparison
+// (raft/divergence.ts), and such data must not be replaced, since it may be the only copy. The comparison
 // restarts when a member switches stores. Pure, apart from its host.
 
 import type { Millis, NodeId } from '../../base/env.js';
@@ -58,7 +58,7 @@ export class HashComparison {
   private readonly host: HashComparisonHost;
   private readonly rounds = new Map<LogIndex, Round>();
   /** Open rounds for which this member has not sent its hash yet. Almost always empty. */
-  private unanswered: LogIndex[] = [];
+  private unreported: LogIndex[] = [];
   private openedIndex = 0;
   private openedMs = -Infinity;
   private current: HashDifference | undefined;
@@ -84,7 +84,7 @@ export class HashComparison {
     this.openedIndex = index;
     this.recordOwn(index);
     this.broadcast(index, true);
-    this.judge(index);
+    this.compare(index);
   }
 
   /** Discards the peer's earlier reports, since it may have restarted with a different store. */
@@ -96,25 +96,25 @@ export class HashComparison {
     if (this.isOver || !this.host.voters().includes(peer)) return;
     const isKnown = this.rounds.get(index)?.has(this.host.nodeId) === true;
     this.record(index, peer, { hash, term, formatLevel });
-    this.judge(index);
+    this.compare(index);
     if (this.isOver || !this.rounds.has(index)) return;
     if (isKnown && asks) this.sendTo(peer, index, false);
     if (isKnown) return;
-    if (!this.unanswered.includes(index)) this.unanswered.push(index);
+    if (!this.unreported.includes(index)) this.unreported.push(index);
     this.applied(this.host.appliedIndex());
   }
 
   /** Called when everything through `index` is applied. Cheap when no round is waiting. */
   applied(index: LogIndex): void {
-    if (this.unanswered.length === 0 || this.isOver) return;
-    const due = this.unanswered.filter((open) => open <= index);
+    if (this.unreported.length === 0 || this.isOver) return;
+    const due = this.unreported.filter((open) => open <= index);
     if (due.length === 0) return;
-    this.unanswered = this.unanswered.filter((open) => open > index);
+    this.unreported = this.unreported.filter((open) => open > index);
     for (const open of due) {
       if (!this.recordOwn(open)) continue;
       // Broadcast before comparing: if this member stops as a result, the others know why.
       this.broadcast(open, false);
-      this.judge(open);
+      this.compare(open);
     }
   }
 
@@ -150,18 +150,18 @@ export class HashComparison {
   private forgetOldest(): void {
     const oldest = Math.min(...this.rounds.keys());
     this.rounds.delete(oldest);
-    this.unanswered = this.unanswered.filter((open) => open !== oldest);
+    this.unreported = this.unreported.filter((open) => open !== oldest);
   }
 
-  private judge(index: LogIndex): void {
+  private compare(index: LogIndex): void {
     const { host } = this;
     const round = this.rounds.get(index);
     const own = round?.get(host.nodeId);
     if (round === undefined || own === undefined) return;
-    const said = [...round].filter(([, { term, formatLevel }]) => {
+    const reports = [...round].filter(([, { term, formatLevel }]) => {
       return term === own.term && formatLevel === own.formatLevel;
     });
-    const hashes = said.map(([node, { hash }]) => [node, hash] as const);
+    const hashes = reports.map(([node, { hash }]) => [node, hash] as const);
     const first = hashes[0]?.[1];
     if (hashes.every(([, hash]) => hash === first)) {
       if (hashes.length === host.voters().length) this.allAgree(index);
@@ -181,7 +181,7 @@ export class HashComparison {
   /** Drops all earlier rounds and clears the alarm. */
   private allAgree(index: LogIndex): void {
     for (const older of [...this.rounds.keys()]) if (older < index) this.rounds.delete(older);
-    this.unanswered = this.unanswered.filter((open) => open >= index);
+    this.unreported = this.unreported.filter((open) => open >= index);
     if (this.current === undefined || this.current.index > index) return;
     this.current = undefined;
     this.host.agree(index);

@@ -10,7 +10,7 @@ import type { NodeConfig } from '../config/node-config.js';
 
 export type HistoryState = Pick<
   StateMachine,
-  'revision' | 'compactedRevision' | 'supersededBytes' | 'momentThrough'
+  'revision' | 'compactedRevision' | 'supersededBytes' | 'revisionTimeThrough'
 >;
 
 /** Compact only once this much extra history has accumulated, because each compaction is a log entry. */
@@ -35,12 +35,13 @@ export function revisionToCompact(
   const { revision, compactedRevision, supersededBytes } = state;
   const newestMax = revision - revisionsMin;
   const isOver =
-    (state.momentThrough(clusterTimeMs - keepMs - stepMs, newestMax)?.revision ?? 0) > compactedRevision;
-  const old = isOver ? state.momentThrough(clusterTimeMs - keepMs, newestMax) : undefined;
+    (state.revisionTimeThrough(clusterTimeMs - keepMs - stepMs, newestMax)?.revision ?? 0) >
+    compactedRevision;
+  const old = isOver ? state.revisionTimeThrough(clusterTimeMs - keepMs, newestMax) : undefined;
   if (old !== undefined) return old.revision;
-  const keptFrom = state.momentThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
+  const keptFrom = state.revisionTimeThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
   const historyBytes = supersededBytes - keptFrom;
   if (historyBytes <= largeBytes || historyBytes <= storeBytes() / 2) return undefined;
-  const recent = state.momentThrough(clusterTimeMs - kvLimits.sessionLifeMs, revision);
+  const recent = state.revisionTimeThrough(clusterTimeMs - kvLimits.sessionLifeMs, revision);
   return recent !== undefined && recent.supersededBytes - keptFrom >= stepBytes ? recent.revision : undefined;
 }

@@ -3,7 +3,7 @@
 // are compared. A wall-clock step looks the same, and only disables leases for a short time.
 
 import type { Clock, Millis } from '../../base/env.js';
-import { unnoticedShare } from '../../raft/lease.js';
+import { undetectedPauseShare } from '../../raft/lease.js';
 import type { Raft } from '../../raft/raft.js';
 import type { ReplicaContext } from './context.js';
 
@@ -47,7 +47,7 @@ export class LeaseGuard {
     // No lease lasts longer than this.
     const windowMs = config.raft.electionTimeoutMsMin;
     const offsetMs = env.clock.wallMs() - nowMs;
-    const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * unnoticedShare;
+    const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * undetectedPauseShare;
     // By then, any lease based on heartbeats from before the jump has expired.
     if (isSuspect) this.steadyFromMs = nowMs + windowMs;
     if (isSuspect || nowMs - this.comparedMs >= windowMs) {

@@ -5,7 +5,7 @@
 import { defined } from '../../base/assert.js';
 import type { Clock, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ConfirmedRead, Contradiction, Input, Output, ReadEntriesRequest } from '../../raft/io.js';
+import type { ConfirmedRead, LogDivergence, Input, Output, ReadEntriesRequest } from '../../raft/io.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Configuration, LogEntry, LogIndex, Term } from '../../raft/types.js';
@@ -32,11 +32,11 @@ export interface LoopSink {
   /** These peers need entries that are no longer in the log. */
   sendSnapshots(peers: readonly NodeId[]): void;
   /** The log is corrupt, and the node must stop. */
-  logDamaged(error: Error): void;
+  logCorrupted(error: Error): void;
   /**
    * A member's committed entry is missing from its leader's log. If it is this member, the node must stop.
    */
-  contradicted(contradiction: Contradiction): void;
+  contradicted(contradiction: LogDivergence): void;
   leadershipChanged(now: Leadership, before: Leadership): void;
   /** The configuration has changed. Called before any message that results from it is sent. */
   configurationChanged(now: Configuration): void;
@@ -65,7 +65,7 @@ export class RaftLoop {
   private readonly peers: LoopOptions['peers'];
   private readonly lateTimerMs: number;
   /** For each WAL write in flight, oldest first: the messages to send once it is durable. */
-  private readonly unitsInFlight: Message[][] = [];
+  private readonly walWritesInFlight: Message[][] = [];
   private leadership: Leadership;
   private configuration: Configuration;
   private timer: TimerHandle | undefined;
@@ -87,7 +87,7 @@ export class RaftLoop {
 
   /** Whether a WAL write is in flight. A new proposal would have to wait for it anyway. */
   get isLogBusy(): boolean {
-    return this.unitsInFlight.length > 0;
+    return this.walWritesInFlight.length > 0;
   }
 
   /**
@@ -100,7 +100,7 @@ export class RaftLoop {
     const timed = input as LoopInput & { now: number };
     timed.now = this.clock.nowMs();
     const output = this.raft.step(timed);
-    this.carryOut(output);
+    this.processOutput(output);
     return output;
   }
 
@@ -118,7 +118,7 @@ export class RaftLoop {
     this.timer = undefined;
   }
 
-  private carryOut(output: Output): void {
+  private processOutput(output: Output): void {
     if (output.contradiction !== undefined) this.sink.contradicted(output.contradiction);
     if (this.halted) return;
     if (this.raft.configuration !== this.configuration) {
@@ -141,17 +141,17 @@ export class RaftLoop {
     const { persist, messagesAfterPersist } = output;
     if (persist === undefined) {
       // These messages may refer to an earlier WAL write, so they must wait until that one is durable.
-      const last = this.unitsInFlight.at(-1);
+      const last = this.walWritesInFlight.at(-1);
       if (last === undefined) for (const message of messagesAfterPersist) this.peers.send(message);
       else last.push(...messagesAfterPersist);
       return;
     }
-    this.unitsInFlight.push([...messagesAfterPersist]);
+    this.walWritesInFlight.push([...messagesAfterPersist]);
     this.wal.noteCommitIndex(this.raft.commitIndex);
     this.wal.append(
       output,
       () => {
-        const messages = defined(this.unitsInFlight.shift(), 'the WAL write in flight');
+        const messages = defined(this.walWritesInFlight.shift(), 'the WAL write in flight');
         if (this.halted) return;
         // Drop promises from an earlier term: they are useless, and the log may have changed since.
         for (const message of messages) {
@@ -159,7 +159,7 @@ export class RaftLoop {
         }
         const { term, index, sequence } = persist;
         this.step({ kind: 'persisted', term, index, sequence });
-        if (this.unitsInFlight.length === 0) this.sink.logIdle();
+        if (this.walWritesInFlight.length === 0) this.sink.logIdle();
       },
       () => this.step({ kind: 'unitHeldUp' }),
     );
@@ -170,7 +170,7 @@ export class RaftLoop {
       if (this.halted) return;
       // Unlike a failed write, a failed read is not fatal: the core retries it. Corruption is fatal.
       if (KvorumError.is(error, 'CORRUPT')) {
-        this.sink.logDamaged(error);
+        this.sink.logCorrupted(error);
         return;
       }
       this.step({ kind: 'entriesRead', reader: request.reader, entries: error === undefined ? entries : [] });
@@ -209,14 +209,14 @@ export class RaftLoop {
       const wasLeader = this.raft.role === 'leader';
       // A leader sends its overdue heartbeats immediately, since its followers are already waiting.
       if (wasLeader) this.step({ kind: 'timeout', isLate: true });
-      this.timers.defer(() => this.timers.defer(() => this.believeTimer(wasLeader)));
+      this.timers.defer(() => this.timers.defer(() => this.handleTimeout(wasLeader)));
       return;
     }
-    this.believeTimer(false);
+    this.handleTimeout(false);
   }
 
   /** With `isOwed`, runs the timeout step that a late timer postponed, regardless of the next deadline. */
-  private believeTimer(isOwed: boolean): void {
+  private handleTimeout(isOwed: boolean): void {
     if (this.halted) return;
     if (isOwed || this.clock.nowMs() >= this.raft.deadlineMs) this.step({ kind: 'timeout' });
     else this.arm(this.raft.deadlineMs);

@@ -5,7 +5,7 @@
 
 import type { Millis, TimerHandle } from '../../base/env.js';
 import type { ReplicaContext } from './context.js';
-import type { ReadPoints } from './read-points.js';
+import type { ReadBarrier } from './read-barrier.js';
 
 export interface ReadinessContext {
   readonly env: { readonly [K in 'clock' | 'timers']: ReplicaContext['env'][K] };
@@ -15,7 +15,7 @@ export interface ReadinessContext {
 }
 
 /** Receives `undefined` if the node is ready, or else the reason why not. */
-export type Verdict = (reason: string | undefined) => void;
+export type ReadinessCallback = (reason: string | undefined) => void;
 
 /**
  * With more committed but unapplied entries than this, the node is not ready, because its reads would be
@@ -25,30 +25,30 @@ const lagEntriesMax = 1_000;
 
 export class Readiness {
   private readonly context: ReadinessContext;
-  private readonly readPoints: Pick<ReadPoints, 'await' | 'awaitedIndex'>;
+  private readonly readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>;
   private isAwaiting = false;
   /** The start time of the newest completed round. */
   private reachedFromMs = -Infinity;
-  private readonly waiting = new Map<Verdict, TimerHandle>();
+  private readonly waiting = new Map<ReadinessCallback, TimerHandle>();
   private isHalted = false;
 
-  constructor(context: ReadinessContext, readPoints: Pick<ReadPoints, 'await' | 'awaitedIndex'>) {
+  constructor(context: ReadinessContext, readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>) {
     this.context = context;
-    this.readPoints = readPoints;
+    this.readBarrier = readBarrier;
   }
 
-  /** Calls `verdict` once, immediately or within an election timeout. */
-  ask(verdict: Verdict): void {
+  /** Calls `callback` once, immediately or within an election timeout. */
+  check(callback: ReadinessCallback): void {
     const { env, raft } = this.context;
-    if (this.isHalted) verdict('the node is stopping or replacing its data');
-    else if (raft.leaderId === undefined) verdict('no leader is known');
-    else if (this.lagWords !== undefined) verdict(this.lagWords);
-    else if (this.isFresh(this.reachedFromMs)) verdict(undefined);
+    if (this.isHalted) callback('the node is stopping or replacing its data');
+    else if (raft.leaderId === undefined) callback('no leader is known');
+    else if (this.lagReason !== undefined) callback(this.lagReason);
+    else if (this.isFresh(this.reachedFromMs)) callback(undefined);
     else {
       // Register before starting the round, which may be confirmed synchronously.
       this.waiting.set(
-        verdict,
-        env.timers.set(this.windowMs, () => this.giveUp(verdict)),
+        callback,
+        env.timers.set(this.windowMs, () => this.giveUp(callback)),
       );
       this.awaitRound();
     }
@@ -56,14 +56,14 @@ export class Readiness {
 
   halt(): void {
     this.isHalted = true;
-    this.tell('the node is stopping or replacing its data');
+    this.notifyAll('the node is stopping or replacing its data');
   }
 
   private get windowMs(): Millis {
     return this.context.config.raft.electionTimeoutMsMax;
   }
 
-  private get lagWords(): string | undefined {
+  private get lagReason(): string | undefined {
     const { raft, stateMachine } = this.context;
     const lag = raft.commitIndex - stateMachine.appliedIndex;
     return lag > lagEntriesMax ? `${lag} committed entries are not applied here yet` : undefined;
@@ -76,30 +76,30 @@ export class Readiness {
   private awaitRound(): void {
     if (this.isAwaiting) return;
     this.isAwaiting = true;
-    this.readPoints.await((beganMs) => {
+    this.readBarrier.await((beganMs) => {
       this.isAwaiting = false;
       this.reachedFromMs = beganMs;
-      if (this.isFresh(beganMs)) this.tell(this.lagWords);
+      if (this.isFresh(beganMs)) this.notifyAll(this.lagReason);
       else if (this.waiting.size > 0) this.awaitRound();
     });
   }
 
-  private giveUp(verdict: Verdict): void {
-    if (!this.waiting.delete(verdict)) return;
-    const { awaitedIndex } = this.readPoints;
-    verdict(
+  private giveUp(callback: ReadinessCallback): void {
+    if (!this.waiting.delete(callback)) return;
+    const { awaitedIndex } = this.readBarrier;
+    callback(
       awaitedIndex === undefined
         ? `no leader has confirmed a read within ${this.windowMs} ms`
         : `this node has applied index ${this.context.stateMachine.appliedIndex}, but a read now needs ${awaitedIndex}`,
     );
   }
 
-  private tell(reason: string | undefined): void {
+  private notifyAll(reason: string | undefined): void {
     const waiting = [...this.waiting];
     this.waiting.clear();
-    for (const [verdict, timer] of waiting) {
+    for (const [callback, timer] of waiting) {
       this.context.env.timers.clear(timer);
-      verdict(reason);
+      callback(reason);
     }
   }
 }

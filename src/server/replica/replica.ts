@@ -1,13 +1,13 @@
 // A member's copy of the replicated state: wires together the Raft core, its loop, the log and the state
 // machine. A replica keeps one store and one log for its lifetime. When those are replaced, a new replica is
-// created (server/life/life.ts). The rules live in the components, not here.
+// created (server/lifecycle/lifecycle.ts). The rules live in the components, not here.
 
 import type { NodeId, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import type { AppliedConfiguration } from '../../kv/tables/configuration.js';
 import { tableKinds } from '../../kv/tables/index.js';
-import type { ConfirmedRead, Contradiction } from '../../raft/io.js';
+import type { ConfirmedRead, LogDivergence } from '../../raft/io.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Configuration, HardState, LogEntry } from '../../raft/types.js';
@@ -15,34 +15,34 @@ import type { StateHashFrame } from '../../wire/peers/frames.js';
 import { decodeEntryTimes } from '../../wire/commands/entry-codec.js';
 import type { SnapshotCursor, SnapshotResult } from '../../wire/snapshots/frames.js';
 import { Applier } from './applier.js';
-import { beginCore, type CoreOptions } from './begin-core.js';
-import { CatchUp, catchUpRequestIds } from './catch-up.js';
+import { initRaft, type CoreOptions } from './init-raft.js';
+import { RepairGate, repairRequestIds } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
-import type { ReplicaContext, ReplicaSurroundings } from './context.js';
-import { FreeSpace } from '../space/free-space.js';
+import type { ReplicaContext, ReplicaDependencies } from './context.js';
+import { FreeSpace } from '../resources/free-space.js';
 import { checkPayloads } from './entry-checks.js';
 import { levelOfState } from './format-level.js';
 import { HashComparison, type HashDifference } from './hash-comparison.js';
-import { forgottenError, historyError, stateError } from './divergence.js';
-import { HandOver } from './hand-over.js';
+import { rollbackError, historyError, stateError } from './divergence.js';
+import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaseGuard } from './lease-guard.js';
-import { LogRetention } from '../space/log-retention.js';
+import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
-import { ReadPoints } from './read-points.js';
+import { ReadBarrier } from './read-barrier.js';
 import { randomUint32 } from './random.js';
 import type { ReplicaHandle, ReplicaServices } from './services.js';
-import { SetBackDisk } from './set-back.js';
+import { RollbackDetector } from './rollback-detector.js';
 import { RaftLoop, type Leadership, type LoopSink } from './loop.js';
-import { Deadlines } from './deadlines.js';
+import { Expiry } from './expiry.js';
 import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
-import { Vigil } from './vigil.js';
+import { HealthMonitor } from './health-monitor.js';
 
-export interface ReplicaOptions extends ReplicaSurroundings, CoreOptions {
+export interface ReplicaOptions extends ReplicaDependencies, CoreOptions {
   /** Durably records that the log again holds everything this member may have acknowledged. */
   caughtUp(): void;
   /** Durably records the corruption, so that the next start knows of it. */
-  noteDamage(error: Error): void;
+  markCorruption(error: Error): void;
   /** Called once, before the first step of the core. */
   createServices(replica: ReplicaHandle): ReplicaServices;
 }
@@ -51,7 +51,7 @@ export class Replica implements LoopSink {
   readonly raft: Raft;
   readonly sender: SnapshotSender;
   readonly readiness: Readiness;
-  readonly vigil: Vigil;
+  readonly healthMonitor: HealthMonitor;
   private readonly context: ReplicaContext;
   private readonly loop: RaftLoop;
   private readonly applier: Applier;
@@ -59,23 +59,23 @@ export class Replica implements LoopSink {
   private readonly services: ReplicaServices;
   private readonly clusterClock: ClusterClock;
   private readonly lease: LeaseGuard;
-  private readonly readPoints: ReadPoints;
+  private readonly readBarrier: ReadBarrier;
   private tickTimer: TimerHandle | undefined;
-  private readonly deadlines: Deadlines;
+  private readonly expiry: Expiry;
   private readonly retention: LogRetention;
   private readonly hashes: HashComparison;
-  private readonly catchUp: CatchUp | undefined;
+  private readonly repairGate: RepairGate | undefined;
   private readonly freeSpace: FreeSpace;
-  private readonly setBackDisk = new SetBackDisk();
-  private handingOver: HandOver | undefined;
+  private readonly rollbackDetector = new RollbackDetector();
+  private transferWait: LeaderTransferWait | undefined;
   /** False once the state is known to be wrong. */
-  private mayAnswer = true;
+  private mayServe = true;
   private halted = false;
 
   constructor(options: ReplicaOptions) {
     const { env, config, stateMachine } = options;
     const { clock, timers } = env;
-    this.raft = beginCore(options, randomUint32(env.entropy));
+    this.raft = initRaft(options, randomUint32(env.entropy));
     this.loop = new RaftLoop({
       raft: this.raft,
       wal: options.wal,
@@ -97,7 +97,7 @@ export class Replica implements LoopSink {
     options.view.follow(this.raft.configuration, this.raft.configurationIndex);
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.lease = new LeaseGuard(context);
-    this.observeStamps(options.recovered.log.recentEntries);
+    this.observeTimestamps(options.recovered.log.recentEntries);
     this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
     this.writer = new StoreWriter(context, {
       mayFreeze: () => !this.applier.isMidEntry,
@@ -108,16 +108,16 @@ export class Replica implements LoopSink {
       mayRemove: () => !this.sender.holdsHistory,
     });
     const firstReadId = randomUint32(env.entropy) * 65_536;
-    this.vigil = new Vigil(context, () => this.notifyLeader());
-    this.readPoints = new ReadPoints(context, randomUint32(env.entropy) * 65_536);
-    this.readiness = new Readiness(context, this.readPoints);
+    this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
+    this.readBarrier = new ReadBarrier(context, randomUint32(env.entropy) * 65_536);
+    this.readiness = new Readiness(context, this.readBarrier);
     this.services = options.createServices(this.createHandle(firstReadId));
     this.applier = this.createApplier();
-    this.deadlines = new Deadlines(context, this.clusterClock);
+    this.expiry = new Expiry(context, this.clusterClock);
     this.sender = this.createSender();
     this.retention = new LogRetention(context, this.sender);
-    this.hashes = this.createHashComparison((error) => options.noteDamage(error));
-    this.catchUp = options.isCatchingUp ? this.createCatchUp(() => options.caughtUp()) : undefined;
+    this.hashes = this.createHashComparison((error) => options.markCorruption(error));
+    this.repairGate = options.isCatchingUp ? this.createRepairGate(() => options.caughtUp()) : undefined;
     this.armTick();
     // An initial step makes the core hand out the entries that were committed but not applied before the
     // restart.
@@ -134,7 +134,7 @@ export class Replica implements LoopSink {
   }
 
   /** The Raft hard state, for use after the replica is closed. */
-  get promises(): HardState {
+  get hardState(): HardState {
     const { currentTerm, votedFor, commitIndex } = this.raft;
     return { currentTerm, votedFor, commitIndex };
   }
@@ -147,8 +147,8 @@ export class Replica implements LoopSink {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
     if (mayAppend) checkPayloads(message, this.context.software);
-    if (message.kind === 'heartbeat' && this.setBackDisk.isProvedBy(message, this.raft)) {
-      this.context.fail(forgottenError(message, this.raft.lastIndex));
+    if (message.kind === 'heartbeat' && this.rollbackDetector.isProvedBy(message, this.raft)) {
+      this.context.fail(rollbackError(message, this.raft.lastIndex));
       return;
     }
     this.loop.step({ kind: 'message', message });
@@ -190,15 +190,15 @@ export class Replica implements LoopSink {
   }
 
   /** Transfers leadership if this node leads (§3.10), then calls `done`, even if the transfer timed out. */
-  handOver(done: () => void): void {
+  transferLeadership(done: () => void): void {
     if (this.raft.role !== 'leader' || !this.hasOtherVoters) {
       done();
       return;
     }
     const { electionTimeoutMsMax, diskHungMs } = this.context.config.raft;
     const disksTakeMs = 4 * Math.min(this.raft.slowestSyncMs, diskHungMs);
-    const patienceMs = 2 * electionTimeoutMsMax + disksTakeMs;
-    this.handingOver = new HandOver(this.context.env.timers, patienceMs, done);
+    const timeoutMs = 2 * electionTimeoutMsMax + disksTakeMs;
+    this.transferWait = new LeaderTransferWait(this.context.env.timers, timeoutMs, done);
     this.loop.step({ kind: 'transferLeadership' });
   }
 
@@ -218,7 +218,7 @@ export class Replica implements LoopSink {
   // ---- LoopSink: called while the output of a step is processed
 
   appended(entries: readonly LogEntry[]): void {
-    this.observeStamps(entries);
+    this.observeTimestamps(entries);
   }
 
   commit(entries: readonly LogEntry[]): void {
@@ -226,28 +226,28 @@ export class Replica implements LoopSink {
   }
 
   confirmReads(reads: readonly ConfirmedRead[]): void {
-    this.catchUp?.confirm(reads);
-    this.readPoints.confirm(reads);
-    this.services.confirmReads(reads.filter(({ requestId }) => requestId < catchUpRequestIds));
+    this.repairGate?.confirm(reads);
+    this.readBarrier.confirm(reads);
+    this.services.confirmReads(reads.filter(({ requestId }) => requestId < repairRequestIds));
   }
 
   failReads(requestIds: readonly number[]): void {
-    this.catchUp?.fail(requestIds);
-    this.readPoints.fail(requestIds);
-    this.services.failReads(requestIds.filter((requestId) => requestId < catchUpRequestIds));
+    this.repairGate?.fail(requestIds);
+    this.readBarrier.fail(requestIds);
+    this.services.failReads(requestIds.filter((requestId) => requestId < repairRequestIds));
   }
 
   sendSnapshots(peers: readonly NodeId[]): void {
     for (const peer of peers) this.sender.start(peer);
   }
 
-  logDamaged(error: Error): void {
+  logCorrupted(error: Error): void {
     this.context.fail(error);
   }
 
-  contradicted(contradiction: Contradiction): void {
+  contradicted(contradiction: LogDivergence): void {
     const isOwn = contradiction.memberId === this.context.nodeId;
-    if (isOwn && !this.setBackDisk.isContradicted(this.raft)) return;
+    if (isOwn && !this.rollbackDetector.isContradicted(this.raft)) return;
     this.context.env.report({ kind: 'historiesDiffer', contradiction });
     if (isOwn) this.context.fail(historyError(contradiction));
   }
@@ -257,11 +257,11 @@ export class Replica implements LoopSink {
     if (isLeader) this.clusterClock.startLeading();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
-      this.deadlines.leadershipEnded();
+      this.expiry.leadershipEnded();
       this.services.leadershipEnded();
       if (!now.isLeader) this.sender.cancelAll();
       this.services.dropWrites();
-      this.handingOver?.leadershipEnded();
+      this.transferWait?.leadershipEnded();
     }
     if (term !== before.term && this.raft.role === 'candidate') {
       this.context.env.report({ kind: 'electionBegun', term });
@@ -275,7 +275,7 @@ export class Replica implements LoopSink {
   configurationChanged(now: Configuration): void {
     this.context.view.follow(now, this.raft.configurationIndex);
     // Deferred, because it closes links to old addresses, and that steps the core.
-    this.context.env.timers.atTurnEnd(() => this.context.membersChanged());
+    this.context.env.timers.atTickEnd(() => this.context.membersChanged());
   }
 
   logIdle(): void {
@@ -285,11 +285,11 @@ export class Replica implements LoopSink {
   // ---- wiring
 
   private createHandle(firstReadId: number): ReplicaHandle {
-    const { context, clusterClock, readPoints, writer, freeSpace } = this;
+    const { context, clusterClock, readBarrier, writer, freeSpace } = this;
     return {
       context,
       clusterClock,
-      readPoints,
+      readBarrier,
       writer,
       freeSpace,
       firstReadId,
@@ -311,7 +311,7 @@ export class Replica implements LoopSink {
       },
       reached: (index) => {
         this.services.stateAdvanced(index);
-        this.readPoints.reached(index);
+        this.readBarrier.reached(index);
         this.writer.noteApplied();
         this.loop.step({ kind: 'applied', index });
         this.services.coreAdvanced();
@@ -320,7 +320,7 @@ export class Replica implements LoopSink {
     });
   }
 
-  private createHashComparison(noteDamage: ReplicaOptions['noteDamage']): HashComparison {
+  private createHashComparison(markCorruption: ReplicaOptions['markCorruption']): HashComparison {
     const { context, raft } = this;
     const { nodeId, env, stateMachine, peers } = context;
     return new HashComparison({
@@ -338,9 +338,9 @@ export class Replica implements LoopSink {
       diverged: (difference) => {
         const error = stateError(nodeId, difference);
         // Record it first: the leadership transfer takes time and may be interrupted.
-        noteDamage(error);
-        this.endAnswers();
-        this.handOver(() => {
+        markCorruption(error);
+        this.stopServing();
+        this.transferLeadership(() => {
           // Stop a heartbeat later, so that this member's hash reaches the others and they know why it
           // stopped.
           this.haltProtocol();
@@ -351,17 +351,17 @@ export class Replica implements LoopSink {
   }
 
   /** Stops serving clients, because this member's state may be wrong. */
-  private endAnswers(): void {
+  private stopServing(): void {
     // A separate flag, because the core accepts proposals again if the leadership transfer times out.
-    this.mayAnswer = false;
+    this.mayServe = false;
     this.readiness.halt();
-    this.readPoints.halt();
+    this.readBarrier.halt();
     this.services.halt();
     this.services.dropWrites();
   }
 
-  private createCatchUp(caughtUp: () => void): CatchUp {
-    return new CatchUp(this.context, randomUint32(this.context.env.entropy) * 65_536, caughtUp);
+  private createRepairGate(caughtUp: () => void): RepairGate {
+    return new RepairGate(this.context, randomUint32(this.context.env.entropy) * 65_536, caughtUp);
   }
 
   private createSender(): SnapshotSender {
@@ -381,28 +381,28 @@ export class Replica implements LoopSink {
       appliedIndex: () => stateMachine.appliedIndex,
       matchIndexOf: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
-      damaged: (error) => this.context.fail(error),
+      corrupted: (error) => this.context.fail(error),
       ended: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),
     });
   }
 
   /** False while this node has diverged or is transferring leadership. */
   private get mayLead(): boolean {
-    return this.mayAnswer && !this.raft.isTransferring;
+    return this.mayServe && !this.raft.isTransferring;
   }
 
   private notLeader(): KvorumError {
     const { leaderId } = this.raft;
     const who =
       leaderId === undefined || !this.mayLead
-        ? `no leader is known yet (${this.vigil.noLeaderWords()})`
+        ? `no leader is known yet (${this.healthMonitor.noLeaderReason()})`
         : `the leader is node ${leaderId}`;
     return new KvorumError('NOT_LEADER', `node ${this.context.nodeId} is not the leader; ${who}`);
   }
 
   private notifyLeader(): void {
     const { leaderId, currentTerm: term } = this.raft;
-    const why = leaderId === undefined ? this.vigil.noLeaderWords() : '';
+    const why = leaderId === undefined ? this.healthMonitor.noLeaderReason() : '';
     const { clusterTimeMs } = this;
     this.context.clients.notifyLeader({ kind: 'leader', leaderId, term, clusterTimeMs, why });
   }
@@ -411,7 +411,7 @@ export class Replica implements LoopSink {
    * Passes every logged timestamp to the cluster clock, since a new leader continues from the newest in its
    * log.
    */
-  private observeStamps(entries: readonly LogEntry[]): void {
+  private observeTimestamps(entries: readonly LogEntry[]): void {
     const [first] = entries;
     if (first === undefined) return;
     this.clusterClock.cut(first.index);
@@ -434,15 +434,15 @@ export class Replica implements LoopSink {
     this.clusterClock.settle(this.raft.commitIndex);
     this.lease.check();
     this.freeSpace.check();
-    if (this.raft.role === 'leader' && this.freeSpace.claimHandOver()) this.handOverForRoom();
-    this.deadlines.check();
+    if (this.raft.role === 'leader' && this.freeSpace.claimTransferAttempt()) this.transferOnLowDisk();
+    this.expiry.check();
     this.writer.checkPins(this.freeSpace.isDiskLow);
     this.writer.remove();
     this.retention.check();
-    this.catchUp?.check();
-    this.readPoints.check();
+    this.repairGate?.check();
+    this.readBarrier.check();
     this.hashes.tick();
-    this.vigil.check();
+    this.healthMonitor.check();
     this.services.tick();
   }
 
@@ -456,13 +456,13 @@ export class Replica implements LoopSink {
     this.context.view.apply(members);
     this.context.noteMembers(members);
     this.context.membersChanged();
-    this.context.clients.greetAgain();
+    this.context.clients.resendHello();
     const { voters, learners } = this.context.view.readConfiguration(members.payload);
     this.context.env.report({ kind: 'membersChanged', index: members.index, voters, learners });
   }
 
   /** Transfers leadership because the disk is nearly full and another member may have space. */
-  private handOverForRoom(): void {
+  private transferOnLowDisk(): void {
     if (!this.hasOtherVoters) return;
     this.context.env.report({ kind: 'handsOverForRoom' });
     this.loop.step({ kind: 'transferLeadership' });
@@ -473,9 +473,9 @@ export class Replica implements LoopSink {
     this.halted = true;
     this.loop.halt();
     this.readiness.halt();
-    this.readPoints.halt();
+    this.readBarrier.halt();
     this.services.halt();
-    this.deadlines.halt();
+    this.expiry.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);
   }

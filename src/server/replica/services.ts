@@ -6,20 +6,20 @@ import type { KvorumError } from '../../base/errors.js';
 import type { CommandResult } from '../../kv/commands.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { FreeSpace } from '../space/free-space.js';
+import type { FreeSpace } from '../resources/free-space.js';
 import type { OwnEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
-import type { ReadPoints } from './read-points.js';
+import type { ReadBarrier } from './read-barrier.js';
 import type { StoreWriter } from './store-writer.js';
 
 /** What services may use of a replica. Their constructors must not step the core. */
 export interface ReplicaHandle {
   readonly context: ReplicaContext;
   readonly clusterClock: Pick<ClusterClock, 'stamp'>;
-  readonly readPoints: Pick<ReadPoints, 'await'>;
-  readonly writer: Pick<StoreWriter, 'hasten' | 'openView'>;
-  readonly freeSpace: Pick<FreeSpace, 'refuse' | 'freeBytes' | 'shortage'>;
+  readonly readBarrier: Pick<ReadBarrier, 'await'>;
+  readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
+  readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'freeBytes' | 'shortage'>;
   /** The ReadIndex requests of clients are numbered upward from here, apart from the replica's own. */
   readonly firstReadId: number;
   /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */

@@ -9,16 +9,16 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import type { StoreView } from '../../kv/store.js';
 import type { LogIndex } from '../../raft/types.js';
-import { backlogGroups, type NodeConfig } from '../config/node-config.js';
+import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
 /**
- * After a removal, pause twice as long as it took, and at least `removalRestMsMin`. Removal still keeps up
+ * After a removal, pause twice as long as it took, and at least `removalPauseMsMin`. Removal still keeps up
  * with a full write load.
  */
-const removalRestFactor = 2;
-const removalRestMsMin: Millis = 5;
+const removalPauseFactor = 2;
+const removalPauseMsMin: Millis = 5;
 /** After the last view has closed, removal goes first for at most this long: back-to-back backups would starve it. */
 export const removalPriorityMs: Millis = 3_000;
 
@@ -54,7 +54,7 @@ export class StoreWriter {
   private removalTimer: TimerHandle | undefined;
   private removalBeganMs: Millis = 0;
   /** Flush without delay until the store holds this index. */
-  private soughtIndex: LogIndex = 0;
+  private urgentIndex: LogIndex = 0;
 
   constructor(context: StoreWriterContext, host: StoreWriterHost) {
     this.context = context;
@@ -68,7 +68,7 @@ export class StoreWriter {
   /** Whether applying must wait for the store to catch up. */
   get isBehind(): boolean {
     const { stateMachine, config } = this.context;
-    return this.writing && stateMachine.activeBytes > backlogGroups * config.store.groupBytesMax;
+    return this.writing && stateMachine.activeBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
   /** Entries without effects count too, so that an idle node's store catches up with its applied index. */
@@ -83,14 +83,14 @@ export class StoreWriter {
   noteApplied(): void {
     if (this.halted || this.writing) return;
     const { stateMachine, config, env } = this.context;
-    const isSought = stateMachine.durableAppliedIndex < this.soughtIndex;
-    if (isSought || stateMachine.activeBytes >= config.store.groupBytesMax) this.write();
+    const isUrgent = stateMachine.durableAppliedIndex < this.urgentIndex;
+    if (isUrgent || stateMachine.activeBytes >= config.store.groupBytesMax) this.write();
     else this.timer ??= env.timers.set(config.store.groupIntervalMs, () => this.onInterval());
   }
 
   /** Flushes everything applied so far without waiting for the interval. */
-  hasten(): void {
-    this.soughtIndex = this.context.stateMachine.appliedIndex;
+  flushSoon(): void {
+    this.urgentIndex = this.context.stateMachine.appliedIndex;
     this.noteApplied();
   }
 
@@ -126,7 +126,7 @@ export class StoreWriter {
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   remove(): void {
     const { env, stateMachine } = this.context;
-    if (!this.writing) this.startBetweenGroups();
+    if (!this.writing) this.startBetweenFlushes();
     if (this.isEnding || this.removalTimer !== undefined || !stateMachine.removal.isDue) return;
     if (this.pins.isPinned) return;
     if (!this.host.mayRemove()) return;
@@ -140,7 +140,7 @@ export class StoreWriter {
         return;
       }
       this.hasGathered = true;
-      if (!this.writing) this.startBetweenGroups();
+      if (!this.writing) this.startBetweenFlushes();
     });
   }
 
@@ -154,7 +154,7 @@ export class StoreWriter {
   }
 
   /** Returns false if there is nothing to start. Requires that no batch is in progress. */
-  private startBetweenGroups(): boolean {
+  private startBetweenFlushes(): boolean {
     if (this.isEnding) return false;
     if (this.hasGathered && !this.pins.isPinned) this.writeRemoval();
     else if (this.pins.hasRequests && !this.hasRemovalPriority) this.captureView();
@@ -166,7 +166,7 @@ export class StoreWriter {
     this.writing = true;
     this.pins.captureNext(() => {
       this.writing = false;
-      if (!this.halted) this.goOn();
+      if (!this.halted) this.afterBatch();
     });
   }
 
@@ -197,8 +197,8 @@ export class StoreWriter {
         this.context.fail(error);
         return;
       }
-      this.context.stateMachine.writeResolved();
-      this.goOn();
+      this.context.stateMachine.flushCompleted();
+      this.afterBatch();
     });
   }
 
@@ -215,23 +215,23 @@ export class StoreWriter {
       }
       stateMachine.removal.written();
       // Skip the pause while a view waits for the removal.
-      const restMs = this.pins.hasRequests
+      const pauseMs = this.pins.hasRequests
         ? 0
-        : removalRestFactor * (env.clock.nowMs() - this.removalBeganMs);
+        : removalPauseFactor * (env.clock.nowMs() - this.removalBeganMs);
       if (!this.isEnding) {
-        this.removalTimer = env.timers.set(Math.max(restMs, removalRestMsMin), () => {
+        this.removalTimer = env.timers.set(Math.max(pauseMs, removalPauseMsMin), () => {
           this.removalTimer = undefined;
           this.remove();
         });
       }
-      this.goOn();
+      this.afterBatch();
     });
   }
 
   /** Starts the next piece of work after a batch has finished. */
-  private goOn(): void {
+  private afterBatch(): void {
     if (this.isDraining) this.write();
-    else if (!this.startBetweenGroups() && this.isBehindApplied) this.noteApplied();
+    else if (!this.startBetweenFlushes() && this.isBehindApplied) this.noteApplied();
     this.host.onProgress();
   }
 

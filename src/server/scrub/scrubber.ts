@@ -1,12 +1,12 @@
 // Runs scrubs in the background and on request, one at a time and at a bounded pace. Corruption stops the node,
-// as it does when a read finds it; the next start repairs the node from its peers (life/rebuild.ts).
+// as it does when a read finds it; the next start repairs the node from its peers (lifecycle/repair.ts).
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { encodeScrubReport, type ScrubReport } from '../../wire/clients/scrubs.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEvent } from '../events.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
 import type { Pace } from './verify.js';
 
 /** Startup verifies only part of a large store, and a node may never run for a whole interval. */

@@ -5,11 +5,11 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { failureOf } from '../../kv/records/failure.js';
 import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
-import { isSealed } from '../../kv/records/record-check.js';
-import { rotten } from '../../kv/records/schema.js';
+import { hasValidChecksum } from '../../kv/records/checksum.js';
+import { checksumError } from '../../kv/records/schema.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogEntry } from '../../raft/types.js';
-import { scrubStore } from '../../storage/level/scrub.js';
+import { scrubStore } from '../../storage/leveldb/scrub.js';
 import type { Wal } from '../../storage/wal/wal.js';
 
 /** The store and the log that a node uses. */
@@ -41,7 +41,7 @@ function problemOfRecord(key: ByteString, value: Uint8Array): string | undefined
   const kind = recordKindOf(key);
   if (kind === recordKinds.version) return failureOf(() => void kind.decode(key, value))?.message;
   // Not decoded: a table also holds overwritten records, which may be of an older format.
-  return kind === undefined || isSealed(value) ? undefined : rotten(key).message;
+  return kind === undefined || hasValidChecksum(value) ? undefined : checksumError(key).message;
 }
 
 async function verifyLog({ raft, wal }: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {

@@ -8,7 +8,7 @@
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { placeOf, type HistoryPlace } from '../../kv/records/schema.js';
+import { positionOf, type HistoryPosition } from '../../kv/records/schema.js';
 import { SnapshotReader, type ViewState } from '../../kv/snapshot/reader.js';
 import { recordsBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -32,12 +32,12 @@ const chunkRecordsMax = 512;
 export const windowChunks = 2;
 
 /** The transfer fails after this long without progress. */
-const patienceMs = 10_000;
+const stallTimeoutMs = 10_000;
 /** The retry delay when the link is full, or the local store is behind the receiver's. */
 const retryMs = 100;
 /** The pause after each page under write load, as a fraction of the time to read it, and its upper bound. */
-const restPart = 0.75;
-const restMsMax: Millis = 100;
+const pauseShare = 0.75;
+const pauseMsMax: Millis = 100;
 /**
  * Views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer view gains
  * little.
@@ -61,7 +61,7 @@ export interface OutgoingOptions {
   appliedIndex(): number;
   send(frame: SnapshotFrame): boolean;
   /** Called after `ended` if the local store is corrupt. */
-  damaged(error: Error): void;
+  corrupted(error: Error): void;
   /** Called once, never before `start` returns. */
   ended(outcome: SendOutcome): void;
 }
@@ -90,7 +90,7 @@ export class OutgoingSnapshot {
   private lag = Infinity;
   private part: SnapshotPart = 'history';
   /** History through this position is already in chunks or at the receiver. */
-  private place: HistoryPlace = { revision: 0, sub: 0 };
+  private position: HistoryPosition = { revision: 0, sub: 0 };
   /** The next chunk, built but not sent yet. */
   private ready: readonly StoreRecord[] | undefined;
   private sent = 0;
@@ -98,7 +98,7 @@ export class OutgoingSnapshot {
   private filling = false;
   /** The applied index when the last page was read. */
   private seenIndex = 0;
-  private patience: TimerHandle | undefined;
+  private stallTimer: TimerHandle | undefined;
   /** Nothing is sent while this timer runs. */
   private pause: TimerHandle | undefined;
   private sentBytes = 0;
@@ -124,7 +124,7 @@ export class OutgoingSnapshot {
   }
 
   start(): void {
-    this.renewPatience();
+    this.resetStallTimer();
     this.openNewView(() => this.offer());
   }
 
@@ -134,7 +134,7 @@ export class OutgoingSnapshot {
     this.reader?.close();
     this.nextReader?.close();
     this.ready = undefined;
-    for (const timer of [this.patience, this.pause]) {
+    for (const timer of [this.stallTimer, this.pause]) {
       if (timer !== undefined) this.options.timers.clear(timer);
     }
   }
@@ -143,9 +143,9 @@ export class OutgoingSnapshot {
   receive(frame: SnapshotCursor | SnapshotResult): void {
     if (this.state === 'over') return;
     if (frame.kind === 'snapshotCursor') {
-      if (this.state !== 'offered') throw this.violated('a second cursor');
-      this.renewPatience();
-      this.place = { revision: frame.revision, sub: frame.sub };
+      if (this.state !== 'offered') throw this.protocolError('a second cursor');
+      this.resetStallTimer();
+      this.position = { revision: frame.revision, sub: frame.sub };
       this.state = 'behind';
       this.beginWhenAhead();
       return;
@@ -162,12 +162,12 @@ export class OutgoingSnapshot {
     }
     const isEnd = this.part === 'end' && this.ready === undefined && sequence === this.sent;
     if (sequence !== this.acknowledged + 1 || sequence > this.sent || isEnd !== (state === 'staged')) {
-      throw this.violated(
+      throw this.protocolError(
         `state ${state} for chunk ${sequence} (${this.sent} sent, ${this.acknowledged} acknowledged)`,
       );
     }
     this.acknowledged = sequence;
-    this.renewPatience();
+    this.resetStallTimer();
     if (isEnd) this.end({ installed: true, refused: false, unreadable: false, reason: '' });
     else this.pump();
   }
@@ -197,8 +197,8 @@ export class OutgoingSnapshot {
    */
   private beginWhenAhead(): void {
     const revision = this.applied?.applied.revision ?? 0;
-    if (this.place.revision <= revision) {
-      this.reader?.beginHistory(this.place);
+    if (this.position.revision <= revision) {
+      this.reader?.beginHistory(this.position);
       this.state = 'sending';
       this.pump();
     } else if (this.options.durableAppliedIndex() > this.viewIndex) {
@@ -211,7 +211,7 @@ export class OutgoingSnapshot {
   /** Fills the window, and prepares one more chunk. */
   private pump(): void {
     while (this.state === 'sending' && !this.filling && this.pause === undefined) {
-      if (this.ready === undefined && !this.cut()) return;
+      if (this.ready === undefined && !this.prepareChunk()) return;
       if (this.sent - this.acknowledged >= windowChunks || !this.sendReady()) return;
     }
   }
@@ -220,7 +220,7 @@ export class OutgoingSnapshot {
    * Prepares the next chunk. Returns false if everything was sent, or if a read is in progress that will call
    * `pump`.
    */
-  private cut(): boolean {
+  private prepareChunk(): boolean {
     const { reader } = this;
     if (reader === undefined || this.part === 'end') return false;
     const taken = reader.take();
@@ -231,7 +231,8 @@ export class OutgoingSnapshot {
     if (taken !== 'end') {
       this.ready = taken;
       const last = taken.at(-1);
-      if (this.part === 'history' && last !== undefined) this.place = placeOf(last.key) ?? this.place;
+      if (this.part === 'history' && last !== undefined)
+        this.position = positionOf(last.key) ?? this.position;
       return true;
     }
     if (this.part === 'history') {
@@ -244,7 +245,7 @@ export class OutgoingSnapshot {
       }
       this.part = 'tables';
       reader.beginTables();
-      return this.cut();
+      return this.prepareChunk();
     }
     if (this.applied === undefined) return false;
     this.part = 'end';
@@ -275,18 +276,18 @@ export class OutgoingSnapshot {
       this.filling = false;
       if (this.state === 'over') return;
       if (error !== undefined) return this.failRead(error);
-      this.renewPatience();
-      this.restAfter(clock.nowMs() - startedMs);
+      this.resetStallTimer();
+      this.pauseAfterRead(clock.nowMs() - startedMs);
       this.pump();
     });
   }
 
   /** Pauses if entries were applied since the last page. */
-  private restAfter(readingMs: Millis): void {
+  private pauseAfterRead(readingMs: Millis): void {
     const index = this.options.appliedIndex();
-    const restMs = index > this.seenIndex ? Math.min(restPart * readingMs, restMsMax) : 0;
+    const pauseMs = index > this.seenIndex ? Math.min(pauseShare * readingMs, pauseMsMax) : 0;
     this.seenIndex = index;
-    if (restMs > 0) this.pauseFor(restMs, () => this.pump());
+    if (pauseMs > 0) this.pauseFor(pauseMs, () => this.pump());
   }
 
   /**
@@ -296,12 +297,12 @@ export class OutgoingSnapshot {
   private continueOnNewView(): void {
     this.filling = true;
     const { reader } = this;
-    const goOn = (): void => {
+    const resume = (): void => {
       this.filling = false;
-      if (this.reader !== reader) this.reader?.beginHistory(this.place);
+      if (this.reader !== reader) this.reader?.beginHistory(this.position);
       this.pump();
     };
-    this.openNewView(goOn, goOn);
+    this.openNewView(resume, resume);
   }
 
   /** Calls `compacted` instead of `then` if history was removed since the first view. */
@@ -337,7 +338,7 @@ export class OutgoingSnapshot {
       this.reader = reader;
       this.applied = found;
       this.viewIndex = found.applied.appliedIndex;
-      this.renewPatience();
+      this.resetStallTimer();
       then();
     });
   }
@@ -354,13 +355,13 @@ export class OutgoingSnapshot {
   }
 
   /** Restarts the stall timeout after progress. */
-  private renewPatience(): void {
+  private resetStallTimer(): void {
     const { timers } = this.options;
-    if (this.patience !== undefined) timers.clear(this.patience);
-    this.patience = timers.set(patienceMs, () => this.fail(`no progress for ${patienceMs} ms`));
+    if (this.stallTimer !== undefined) timers.clear(this.stallTimer);
+    this.stallTimer = timers.set(stallTimeoutMs, () => this.fail(`no progress for ${stallTimeoutMs} ms`));
   }
 
-  private violated(what: string): KvorumError {
+  private protocolError(what: string): KvorumError {
     const message = `node ${this.options.peer} sent an invalid snapshot response: ${what}`;
     this.fail(message);
     return new KvorumError('PROTOCOL', message);
@@ -369,7 +370,7 @@ export class OutgoingSnapshot {
   /** Corruption affects every peer and this node's own reads too, so it stops the node. */
   private failRead(error: Error | undefined): void {
     this.fail(error?.message ?? 'the store cannot be read', true);
-    if (KvorumError.is(error, 'CORRUPT')) this.options.damaged(error);
+    if (KvorumError.is(error, 'CORRUPT')) this.options.corrupted(error);
   }
 
   private fail(reason: string, unreadable = false): void {

@@ -18,7 +18,7 @@ import type {
 } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { EventOf, NodeEvent } from '../events.js';
-import { whyRemoved } from './figures.js';
+import { removalReasons } from './stats.js';
 import { windowChunks } from './outgoing.js';
 import { StagingStore } from './staging-store.js';
 
@@ -37,7 +37,7 @@ export interface SnapshotReceiverOptions {
   readonly timers: Timers;
   readonly report: Report<NodeEvent>;
   /** Whether the disk has space beyond the member's own reserve. Called for each frame. */
-  hasRoom(): boolean;
+  hasSpace(): boolean;
   /** The name of the staging store. It stays the same until the store is handed over and released. */
   stagingName(): string;
   /** Whether a snapshot at this index and term is needed, because the local log and store lack that entry. */
@@ -53,7 +53,7 @@ export interface SnapshotReceiverOptions {
 /** A staging store that receives nothing for this long is removed. */
 const idleMs: Millis = 600_000;
 const checkIntervalMs: Millis = 10_000;
-const noRoom = 'the disk is nearly full';
+const noSpaceMessage = 'the disk is nearly full';
 /**
  * Chunks per write batch. This many may be acknowledged before they are written, so the sender keeps going:
  * on a busy machine a small batch spends most of its time waiting. That is safe, because after a crash only
@@ -69,7 +69,7 @@ interface Incoming {
   /** The sequence number of the next expected chunk. */
   next: number;
   /** The sequence number of the last acknowledged chunk. */
-  answered: number;
+  acknowledged: number;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queue: SnapshotChunk[];
 }
@@ -96,7 +96,7 @@ export class SnapshotReceiver {
     this.options = options;
     this.staging = new StagingStore(options.stores, options.software, () => options.stagingName());
     this.lastActivityMs = options.clock.nowMs();
-    this.watch();
+    this.armCleanupTimer();
   }
 
   /** Counts of snapshots started, staged and failed since this receiver was created. */
@@ -149,14 +149,14 @@ export class SnapshotReceiver {
 
   private receiveOffer(peer: NodeId, offer: SnapshotOffer): void {
     const { appliedIndex, appliedTerm, sendingId } = offer;
-    if (this.handedOver) return this.answer(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
+    if (this.handedOver) return this.respond(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
     if (!this.options.isNeeded(appliedIndex, appliedTerm)) {
       this.options.report({ kind: 'snapshotOfferUnneeded', peer, index: appliedIndex });
-      return this.answer(peer, sendingId, 0, 'refused', 'this node does not need it');
+      return this.respond(peer, sendingId, 0, 'refused', 'this node does not need it');
     }
     const { formatLevelMax } = this.options.software;
     if (offer.formatLevel > formatLevelMax) {
-      return this.answer(
+      return this.respond(
         peer,
         sendingId,
         0,
@@ -164,12 +164,12 @@ export class SnapshotReceiver {
         `the snapshot has format level ${offer.formatLevel}, but this node supports levels up to ${formatLevelMax}: upgrade this node`,
       );
     }
-    if (!this.options.hasRoom()) return this.answer(peer, sendingId, 0, 'refused', noRoom);
+    if (!this.options.hasSpace()) return this.respond(peer, sendingId, 0, 'refused', noSpaceMessage);
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
     this.noteActivity();
     this.begunCount++;
     this.wanted = offer;
-    this.incoming = { peer, offer, isReady: false, next: 1, answered: 0, queue: [] };
+    this.incoming = { peer, offer, isReady: false, next: 1, acknowledged: 0, queue: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
 
@@ -178,34 +178,34 @@ export class SnapshotReceiver {
     const { sendingId, sequence } = chunk;
     if (incoming?.peer !== peer || incoming.offer.sendingId !== sendingId) {
       // A late chunk of a finished transfer. Reject it, so that its sender need not wait for a timeout.
-      this.answer(peer, sendingId, sequence, 'refused', 'this snapshot transfer has ended');
+      this.respond(peer, sendingId, sequence, 'refused', 'this snapshot transfer has ended');
       return;
     }
     this.noteActivity();
-    if (!incoming.isReady || incoming.next - 1 - incoming.answered >= windowChunks) {
+    if (!incoming.isReady || incoming.next - 1 - incoming.acknowledged >= windowChunks) {
       const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
       this.abandon(message);
       throw new KvorumError('PROTOCOL', message);
     }
     if (sequence !== incoming.next) {
-      this.refuse(incoming, sequence, `expected chunk ${incoming.next}, but received ${sequence}`);
+      this.reject(incoming, sequence, `expected chunk ${incoming.next}, but received ${sequence}`);
       return;
     }
     // The staged data is kept, so the next snapshot resumes after it once there is space.
-    if (!this.options.hasRoom()) return this.refuse(incoming, sequence, noRoom);
+    if (!this.options.hasSpace()) return this.reject(incoming, sequence, noSpaceMessage);
     incoming.next++;
     incoming.queue.push(chunk);
-    this.answerArrived(incoming);
+    this.acknowledgeQueued(incoming);
   }
 
   /** Acknowledges queued chunks early. The final chunk is acknowledged only with the snapshot's outcome. */
-  private answerArrived(incoming: Incoming): void {
+  private acknowledgeQueued(incoming: Incoming): void {
     const { peer, offer, queue } = incoming;
     const written = incoming.next - 1 - queue.length;
-    for (const { sequence, part } of queue.slice(incoming.answered - written, aheadChunks)) {
+    for (const { sequence, part } of queue.slice(incoming.acknowledged - written, aheadChunks)) {
       if (part === 'end') return;
-      incoming.answered = sequence;
-      this.answer(peer, offer.sendingId, sequence, 'written', '');
+      incoming.acknowledged = sequence;
+      this.respond(peer, offer.sendingId, sequence, 'written', '');
     }
   }
 
@@ -232,14 +232,14 @@ export class SnapshotReceiver {
       } else if (this.incoming === incoming) {
         const { sendingId } = incoming.offer;
         incoming.isReady = true;
-        this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.place });
+        this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.position });
       }
       this.advance();
     });
   }
 
   private write(incoming: Incoming): void {
-    const chunks = nextPiece(incoming.queue);
+    const chunks = nextBatch(incoming.queue);
     let taken: Taken;
     try {
       taken = take(this.staging.writer, chunks);
@@ -248,7 +248,7 @@ export class SnapshotReceiver {
       // `PROTOCOL`: this chunk is invalid, but earlier data is fine. `FORMAT`: the snapshot has reached a
       // format level that this software does not support.
       if (error.code === 'PROTOCOL' || error.code === 'FORMAT')
-        this.refuse(incoming, incoming.next - 1, error.message);
+        this.reject(incoming, incoming.next - 1, error.message);
       else this.onStoreFailure(error);
       this.advance();
       return;
@@ -266,7 +266,7 @@ export class SnapshotReceiver {
   }
 
   private onWritten(incoming: Incoming, end: SnapshotEnd | undefined): void {
-    if (end === undefined) this.answerArrived(incoming);
+    if (end === undefined) this.acknowledgeQueued(incoming);
     else this.handOver(incoming, incoming.next - 1, end);
   }
 
@@ -280,11 +280,11 @@ export class SnapshotReceiver {
       if (error !== undefined || this.closed) {
         // The store is still complete, so the next snapshot resumes at its end.
         this.handedOver = false;
-        this.answer(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
+        this.respond(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
         this.stagedCount++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
-        this.answer(peer, offer.sendingId, sequence, 'staged', '');
+        this.respond(peer, offer.sendingId, sequence, 'staged', '');
         this.options.staged({ storeName, index, term }, () => (this.handedOver = false));
       }
       this.advance();
@@ -306,7 +306,7 @@ export class SnapshotReceiver {
       this.ending = 'close';
       report({ kind: 'stagingFailed', ...failure });
     }
-    if (this.incoming !== undefined) this.refuse(this.incoming, this.incoming.next - 1, message);
+    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.next - 1, message);
   }
 
   private endStaging(how: 'close' | 'remove'): void {
@@ -319,8 +319,8 @@ export class SnapshotReceiver {
     else this.staging.close(done);
   }
 
-  private refuse(incoming: Incoming, sequence: number, message: string): void {
-    this.answer(incoming.peer, incoming.offer.sendingId, sequence, 'refused', message);
+  private reject(incoming: Incoming, sequence: number, message: string): void {
+    this.respond(incoming.peer, incoming.offer.sendingId, sequence, 'refused', message);
     if (this.incoming === incoming) this.abandon(message);
   }
 
@@ -328,7 +328,7 @@ export class SnapshotReceiver {
   private replace(incoming: Incoming, offering: NodeId): void {
     const reason = `node ${offering} offered another snapshot`;
     if (incoming.peer === offering) this.abandon(reason);
-    else this.refuse(incoming, incoming.next - 1, reason);
+    else this.reject(incoming, incoming.next - 1, reason);
   }
 
   private abandon(reason: string): void {
@@ -339,7 +339,7 @@ export class SnapshotReceiver {
     this.incoming = undefined;
   }
 
-  private answer(
+  private respond(
     peer: NodeId,
     sendingId: number,
     sequence: number,
@@ -357,9 +357,9 @@ export class SnapshotReceiver {
    * Periodically removes a staging store that is idle or no longer needed, including one left by an earlier
    * process.
    */
-  private watch(): void {
+  private armCleanupTimer(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
-      this.watch();
+      this.armCleanupTimer();
       if (this.handedOver || this.ending !== undefined || this.staging.isBusy) return;
       const { wanted } = this;
       const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
@@ -373,7 +373,7 @@ export class SnapshotReceiver {
   private removeUnused(why: EventOf<'stagingRemoved'>['why']): void {
     this.noteActivity();
     this.wanted = undefined;
-    if (this.incoming !== undefined) this.refuse(this.incoming, this.incoming.next - 1, whyRemoved[why]);
+    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.next - 1, removalReasons[why]);
     this.staging.removeLeftOver((error, removed) => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
       else if (removed) this.options.report({ kind: 'stagingRemoved', why });
@@ -388,7 +388,7 @@ interface Taken {
 }
 
 /** The leading chunks that belong to the same part of the snapshot, up to one write batch. */
-function nextPiece(queue: readonly SnapshotChunk[]): readonly SnapshotChunk[] {
+function nextBatch(queue: readonly SnapshotChunk[]): readonly SnapshotChunk[] {
   const first = queue[0];
   const other = queue.findIndex(({ part }) => part !== first?.part);
   return queue.slice(0, Math.min(aheadChunks, other === -1 ? queue.length : other));

@@ -28,7 +28,7 @@ export interface SnapshotSenderOptions {
   matchIndexOf(peer: NodeId): number;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** The local store is corrupt, and the node must stop. */
-  damaged(error: Error): void;
+  corrupted(error: Error): void;
   /**
    * A transfer has ended. `installed` means that the snapshot is durable on the peer. Never called from
    * within `start`.
@@ -38,7 +38,7 @@ export interface SnapshotSenderOptions {
 
 const sendsMax = 2;
 /** The retry delay after a peer rejects a snapshot, since its disk may be full. */
-const refusedPauseMs: Millis = 1_000;
+const rejectedPauseMs: Millis = 1_000;
 /** The bounds of the exponential backoff after the local store could not be read. */
 const unreadablePauseMsMin: Millis = 1_000;
 const unreadablePauseMsMax: Millis = 60_000;
@@ -186,7 +186,7 @@ export class SnapshotSender {
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
       appliedIndex: () => this.options.appliedIndex(),
       send: (frame) => this.options.send(peer, frame),
-      damaged: (error) => this.options.damaged(error),
+      corrupted: (error) => this.options.corrupted(error),
       ended: (outcome) => this.onEnded(peer, outgoing, outcome),
     });
     if (this.running.size === 0) this.busySinceMs = this.options.clock.nowMs();
@@ -223,7 +223,7 @@ export class SnapshotSender {
   /** The backoff before the peer is tried again, if any. */
   private pauseAfter({ installed, refused, unreadable }: SendOutcome): Millis | undefined {
     if (installed) this.unreadablePauseMs = unreadablePauseMsMin;
-    if (refused) return refusedPauseMs;
+    if (refused) return rejectedPauseMs;
     if (!unreadable) return undefined;
     const pauseMs = this.unreadablePauseMs;
     this.unreadablePauseMs = Math.min(2 * pauseMs, unreadablePauseMsMax);

@@ -5,7 +5,7 @@ import { assert, defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Software } from '../../kv/format-level.js';
-import type { RemovalRecord } from '../../kv/records/schema.js';
+import type { GcProgress } from '../../kv/records/schema.js';
 import { prepareStaging } from '../../kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../kv/snapshot/writer.js';
 import type { OpenStore, StoreOperation, Stores } from '../../kv/store.js';
@@ -40,7 +40,7 @@ export class StagingStore {
    * Opens the store if needed, and prepares it for a snapshot with the given history removal state. Existing
    * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error.
    */
-  prepare(removal: RemovalRecord, done: Done): void {
+  prepare(removal: GcProgress, done: Done): void {
     this.preparedWriter = undefined;
     const finish = this.begin((error) => {
       if (error !== undefined || this.preparedWriter !== undefined) return done(error);

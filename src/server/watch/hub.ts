@@ -12,11 +12,18 @@ import { subMax } from '../../kv/records/schema.js';
 import type { Revisions, StateMachine } from '../../kv/state-machine.js';
 import { decodeWatchRequest, type WatchRequest } from '../../wire/clients/watches.js';
 import type { NodeEvent } from '../events.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
-import { Audiences } from './audiences.js';
-import { payloadOf, type Bundle, type Payload } from './bundle.js';
-import { FromHistory } from './from-history.js';
-import { live, Watcher, type Audience, type Behind, type Progress, type WatcherOwner } from './watcher.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
+import { WatcherGroups } from './watcher-groups.js';
+import { payloadOf, type EventBatch, type Payload } from './event-batch.js';
+import { WatchCatchUp } from './catch-up.js';
+import {
+  live,
+  Watcher,
+  type WatcherGroup,
+  type Behind,
+  type Progress,
+  type WatcherOwner,
+} from './watcher.js';
 
 export interface WatchHubOptions {
   readonly stateMachine: Pick<
@@ -42,37 +49,37 @@ export interface WatchHubOptions {
    * Calls `reached` once the state includes everything committed before the call. Returns a function that
    * cancels.
    */
-  awaitReadPoint(reached: () => void): () => void;
+  awaitReadBarrier(reached: () => void): () => void;
   readonly report: Report<NodeEvent>;
   /** Called when the store cannot be read. */
-  damaged(error: Error): void;
+  corrupted(error: Error): void;
 }
 
-const haltWords = 'the node is stopping or replacing its data; try another node';
+const haltMessage = 'the node is stopping or replacing its data; try another node';
 /**
  * The budget of one delivery pass, in time slices and bytes. The remaining watchers catch up from history.
  */
-const tellSlices = 5;
-const tellBytesMax = 16 * 1_048_576;
+const deliverySlices = 5;
+const deliveryBytesMax = 16 * 1_048_576;
 /** Each idle watcher gets a progress notification at this interval. */
-const markMs = 2_000;
+const progressIntervalMs = 2_000;
 /** Progress notifications are spread over this many batches per interval. */
-const portions = 20;
+const progressBatches = 20;
 
 export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly options: WatchHubOptions;
-  private readonly audiences: Audiences;
+  private readonly groups: WatcherGroups;
   private readonly watchers: Watcher[] = [];
-  private readonly fromHistory: FromHistory;
+  private readonly catchUp: WatchCatchUp;
   /** All synced watchers have received everything through this revision. */
   private liveThrough: Revision;
   private liveCount = 0;
   private waitingBytes = 0;
   private readCount = 0;
-  private isTellScheduled = false;
-  private nextMarked = 0;
-  private markTimer: TimerHandle | undefined;
-  private lastMark:
+  private isDeliveryScheduled = false;
+  private nextProgressIndex = 0;
+  private progressTimer: TimerHandle | undefined;
+  private lastProgress:
     { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
   /** When the newest confirmed read barrier was requested. */
   private confirmedFromMs: Millis;
@@ -81,74 +88,74 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   constructor(options: WatchHubOptions) {
     this.options = options;
-    this.audiences = new Audiences(options.seed);
+    this.groups = new WatcherGroups(options.seed);
     this.liveThrough = options.stateMachine.revision;
     this.confirmedFromMs = options.clock.nowMs();
-    this.fromHistory = new FromHistory({
+    this.catchUp = new WatchCatchUp({
       stateMachine: options.stateMachine,
       liveThrough: () => this.liveThrough,
-      tell: (found, listeners) => this.tellListeners(found, listeners),
-      caughtUp: (watcher) => this.join(watcher),
+      deliver: (found, listeners) => this.deliverToListeners(found, listeners),
+      caughtUp: (watcher) => this.markSynced(watcher),
       report: options.report,
-      damaged: options.damaged,
+      corrupted: options.corrupted,
     });
   }
 
   /** The numbers of synced and unsynced watchers. */
-  get figures(): Readonly<Record<'live' | 'behind', number>> {
+  get stats(): Readonly<Record<'live' | 'behind', number>> {
     return { live: this.liveCount, behind: this.watchers.length - this.liveCount };
   }
 
   open(argument: Uint8Array, out: StreamOut): StreamSource {
     const request = decodeWatchRequest(argument);
-    if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltWords);
-    const audience = this.audiences.of(request);
-    const watcher = new Watcher(audience, request.resync, out, this);
-    audience.watchers.add(watcher);
+    if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
+    const group = this.groups.groupFor(request);
+    const watcher = new Watcher(group, request.resync, out, this);
+    group.watchers.add(watcher);
     watcher.listedAt = this.watchers.length;
     this.watchers.push(watcher);
     if (this.watchers.length === 1) this.beginConfirming();
-    this.armMarks();
+    this.armProgressTimer();
     this.begin(watcher, request);
     return watcher;
   }
 
   /** Called when the state machine has applied more entries. */
   applied(): void {
-    if (this.isHalted || this.isTellScheduled) return;
-    if (this.watchers.length > 0) this.tellNewest();
+    if (this.isHalted || this.isDeliveryScheduled) return;
+    if (this.watchers.length > 0) this.deliverNewest();
     else this.liveThrough = this.options.stateMachine.revision;
   }
 
   /** Ends all watches when the replica stops. Clients resume them on another node. */
   halt(): void {
     this.isHalted = true;
-    this.fromHistory.halt();
-    if (this.markTimer !== undefined) this.options.timers.clear(this.markTimer);
+    this.catchUp.halt();
+    if (this.progressTimer !== undefined) this.options.timers.clear(this.progressTimer);
     for (const { out } of [...this.watchers]) {
-      out.end('UNAVAILABLE', haltWords);
+      out.end('UNAVAILABLE', haltMessage);
     }
   }
 
   private begin(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
       watcher.put(payloadOf([{ kind: 'begun', revision }]));
-      const place = { revision, sub: revision === 0 ? subMax : sub };
-      this.fromHistory.begin(watcher, { kind: 'behind', place });
+      const position = { revision, sub: revision === 0 ? subMax : sub };
+      this.catchUp.begin(watcher, { kind: 'behind', place: position });
       return;
     }
-    watcher.cancelStart = this.options.awaitReadPoint(() => {
+    watcher.cancelStart = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
-      if (from === 'current') return this.fromHistory.beginEntries(watcher, newest, 'current');
+      if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
       watcher.put(payloadOf([{ kind: 'begun', revision: newest }]));
-      this.fromHistory.begin(watcher, behind(newest));
+      this.catchUp.begin(watcher, behind(newest));
     });
   }
 
   // ---- delivery of new changes
 
   /** Delivers newly applied revisions for one time slice, and defers the rest to a later tick. */
-  private tellNewest(): void {
+  private deliverNewest(): void {
     const { stateMachine, clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     while (this.liveThrough < stateMachine.revision) {
@@ -157,117 +164,118 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
       this.liveThrough = found?.through ?? stateMachine.revision;
       if (found === undefined) {
-        this.loseTouch(before);
+        this.unsyncAll(before);
       } else {
-        this.tellLive(found, before);
+        this.deliverToSynced(found, before);
         if (clock.nowMs() - startedMs >= sliceMs) break;
       }
     }
-    this.fromHistory.moved();
-    if (this.liveThrough < stateMachine.revision) this.tellLater();
+    this.catchUp.moved();
+    if (this.liveThrough < stateMachine.revision) this.deliverLater();
   }
 
-  private tellLater(): void {
-    this.isTellScheduled = true;
+  private deliverLater(): void {
+    this.isDeliveryScheduled = true;
     this.options.timers.defer(() => {
-      this.isTellScheduled = false;
-      if (!this.isHalted) this.tellNewest();
+      this.isDeliveryScheduled = false;
+      if (!this.isHalted) this.deliverNewest();
     });
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
-  private loseTouch(last: Behind): void {
+  private unsyncAll(last: Behind): void {
     if (this.liveCount === 0) return;
-    for (const watcher of this.watchers) if (watcher.progress.kind === 'live') this.leave(watcher, last);
+    for (const watcher of this.watchers)
+      if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
-  private tellLive(found: Revisions, before: Behind): void {
-    const isSpent = this.allowance();
-    for (const [audience, bundle] of this.gather(found, undefined)) {
-      for (const watcher of audience.watchers) {
+  private deliverToSynced(found: Revisions, before: Behind): void {
+    const isSpent = this.deliveryBudget();
+    for (const [group, batch] of this.gather(found, undefined)) {
+      for (const watcher of group.watchers) {
         if (watcher.progress.kind !== 'live') continue;
-        if (isSpent()) this.leave(watcher, before);
-        else this.give(watcher, bundle, before);
+        if (isSpent()) this.markUnsynced(watcher, before);
+        else this.deliver(watcher, batch, before);
       }
     }
     this.reclaim();
   }
 
-  /** See `FromHistoryOptions.tell`. */
-  private tellListeners(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
-    const left = new Set<Watcher>();
-    const isSpent = this.allowance();
-    const wanted = new Set<Audience>();
-    for (const { audience } of listeners) wanted.add(audience);
+  /** See `WatchCatchUpOptions.tell`. */
+  private deliverToListeners(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
+    const skipped = new Set<Watcher>();
+    const isSpent = this.deliveryBudget();
+    const wanted = new Set<WatcherGroup>();
+    for (const { group } of listeners) wanted.add(group);
     const [first] = listeners;
-    for (const [audience, bundle] of this.gather(found, wanted)) {
-      if (first?.audience === audience) this.give(first, bundle, undefined);
-      for (const watcher of audience.watchers) {
+    for (const [group, batch] of this.gather(found, wanted)) {
+      if (first?.group === group) this.deliver(first, batch, undefined);
+      for (const watcher of group.watchers) {
         if (watcher === first || !listeners.has(watcher)) continue;
-        if (isSpent()) left.add(watcher);
-        else this.give(watcher, bundle, undefined);
+        if (isSpent()) skipped.add(watcher);
+        else this.deliver(watcher, batch, undefined);
       }
     }
     this.reclaim();
-    return left;
+    return skipped;
   }
 
   private gather(
     found: Revisions,
-    wanted: ReadonlySet<Audience> | undefined,
-  ): ReturnType<Audiences['gather']> {
-    return this.audiences.gather(found, wanted, (version) => this.options.stateMachine.previousOf(version));
+    wanted: ReadonlySet<WatcherGroup> | undefined,
+  ): ReturnType<WatcherGroups['gather']> {
+    return this.groups.gather(found, wanted, (version) => this.options.stateMachine.previousOf(version));
   }
 
   /**
    * Returns a function that reports whether the delivery budget is spent. It never is for the first watcher.
    */
-  private allowance(): () => boolean {
+  private deliveryBudget(): () => boolean {
     const { clock, sliceMs } = this.options;
-    const endMs = clock.nowMs() + tellSlices * sliceMs;
-    const bytesMax = this.waitingBytes + tellBytesMax;
-    let told = 0;
+    const endMs = clock.nowMs() + deliverySlices * sliceMs;
+    const bytesMax = this.waitingBytes + deliveryBytesMax;
+    let delivered = 0;
     let isSpent = false;
     return () => {
       // Reading the clock costs as much as serving one watcher.
-      if (!isSpent && ++told % 16 === 0) isSpent = clock.nowMs() >= endMs;
+      if (!isSpent && ++delivered % 16 === 0) isSpent = clock.nowMs() >= endMs;
       isSpent ||= this.waitingBytes > bytesMax;
       return isSpent;
     };
   }
 
   /** Buffers as much of the batch as the watcher has space for. */
-  private give(watcher: Watcher, bundle: Bundle, liveFrom: Behind | undefined): void {
+  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: Behind | undefined): void {
     let progress = liveFrom ?? watcher.progress;
     if (progress.kind !== 'behind') return;
-    let at = bundle.indexBehind(progress.place);
-    while (at < bundle.length && watcher.hasRoom) {
-      const { payload, place, next } = bundle.partFrom(at);
+    let at = batch.indexAfter(progress.place);
+    while (at < batch.length && watcher.hasCapacity) {
+      const { payload, place: position, next } = batch.partFrom(at);
       watcher.put(payload, progress);
-      progress = { kind: 'behind', place };
+      progress = { kind: 'behind', place: position };
       at = next;
     }
-    watcher.isBlocked = at < bundle.length;
+    watcher.isBlocked = at < batch.length;
     if (liveFrom === undefined) watcher.progress = progress;
-    else if (watcher.isBlocked) this.leave(watcher, progress);
+    else if (watcher.isBlocked) this.markUnsynced(watcher, progress);
   }
 
   // ---- buffered payloads
 
-  holds(bytes: number): void {
+  bufferedBytesChanged(bytes: number): void {
     this.waitingBytes += bytes;
   }
 
-  reads(watcher: Watcher): void {
+  onRead(watcher: Watcher): void {
     watcher.readAt = ++this.readCount;
-    if (watcher.isBlocked && watcher.hasRoom) this.fromHistory.goOn(watcher);
+    if (watcher.isBlocked && watcher.hasCapacity) this.catchUp.resume(watcher);
   }
 
   closed(watcher: Watcher): void {
     const { listedAt } = watcher;
     if (watcher.progress.kind === 'live') this.liveCount--;
-    this.fromHistory.forget(watcher);
+    this.catchUp.forget(watcher);
     const last = this.watchers.pop();
     if (last !== undefined && last !== watcher) {
       this.watchers[listedAt] = last;
@@ -275,7 +283,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     }
     watcher.listedAt = -1;
     watcher.cancelStart();
-    this.audiences.remove(watcher);
+    this.groups.remove(watcher);
   }
 
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
@@ -287,56 +295,56 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     for (const watcher of holders.slice(0, -1)) {
       if (this.waitingBytes <= waitingBytesMax / 2) return;
       const isLive = watcher.progress.kind === 'live';
-      const progress = watcher.takeBack();
+      const progress = watcher.rewind();
       if (progress === undefined) continue;
       if (isLive) this.liveCount--;
-      this.fromHistory.begin(watcher, progress);
+      this.catchUp.begin(watcher, progress);
     }
   }
 
   // ---- synced and unsynced watchers
 
   /** Marks a watcher as synced. It must have received everything through `liveThrough`. */
-  private join(watcher: Watcher): void {
+  private markSynced(watcher: Watcher): void {
     watcher.progress = live;
     this.liveCount++;
-    this.mark(watcher);
+    this.notifyProgress(watcher);
   }
 
-  private leave(watcher: Watcher, progress: Behind): void {
+  private markUnsynced(watcher: Watcher, progress: Behind): void {
     this.liveCount--;
     this.options.report({ kind: 'watchFellBehind' });
-    this.fromHistory.begin(watcher, progress);
+    this.catchUp.begin(watcher, progress);
   }
 
   // ---- progress notifications
 
-  private armMarks(): void {
-    if (this.markTimer !== undefined || this.isHalted || this.watchers.length === 0) return;
-    this.markTimer = this.options.timers.set(markMs / portions, () => {
-      this.markTimer = undefined;
+  private armProgressTimer(): void {
+    if (this.progressTimer !== undefined || this.isHalted || this.watchers.length === 0) return;
+    this.progressTimer = this.options.timers.set(progressIntervalMs / progressBatches, () => {
+      this.progressTimer = undefined;
       if (this.isHalted) return;
       this.confirm();
-      const count = Math.ceil(this.watchers.length / portions);
-      for (let marked = 0; marked < count; marked++) {
-        if (this.nextMarked >= this.watchers.length) this.nextMarked = 0;
-        const watcher = this.watchers[this.nextMarked++];
+      const count = Math.ceil(this.watchers.length / progressBatches);
+      for (let notified = 0; notified < count; notified++) {
+        if (this.nextProgressIndex >= this.watchers.length) this.nextProgressIndex = 0;
+        const watcher = this.watchers[this.nextProgressIndex++];
         // Buffered payloads already show progress.
-        if (watcher?.isIdle === true) this.mark(watcher);
+        if (watcher?.isIdle === true) this.notifyProgress(watcher);
       }
-      this.armMarks();
+      this.armProgressTimer();
     });
   }
 
-  private mark(watcher: Watcher): void {
+  private notifyProgress(watcher: Watcher): void {
     const isLive = watcher.progress.kind === 'live';
-    const revision = isLive ? this.liveThrough : toldThrough(watcher.progress);
+    const revision = isLive ? this.liveThrough : deliveredThrough(watcher.progress);
     const state = this.isStalled ? 'stalled' : isLive ? 'live' : 'catchingUp';
     // Consecutive watchers usually get the same payload, so it is cached.
-    if (this.lastMark?.revision !== revision || this.lastMark.state !== state) {
-      this.lastMark = { revision, state, payload: payloadOf([{ kind: 'mark', revision, state }]) };
+    if (this.lastProgress?.revision !== revision || this.lastProgress.state !== state) {
+      this.lastProgress = { revision, state, payload: payloadOf([{ kind: 'mark', revision, state }]) };
     }
-    watcher.put(this.lastMark.payload);
+    watcher.put(this.lastProgress.payload);
   }
 
   private get isStalled(): boolean {
@@ -361,7 +369,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     const askedMs = clock.nowMs();
     if (this.isConfirming || askedMs - this.confirmedFromMs < confirmMs) return;
     this.isConfirming = true;
-    this.options.awaitReadPoint(() => {
+    this.options.awaitReadBarrier(() => {
       this.isConfirming = false;
       this.confirmedFromMs = askedMs;
     });
@@ -373,7 +381,7 @@ function behind(revision: Revision): Behind {
 }
 
 /** The last revision delivered completely. 0 during a resync, because a partial state does not count. */
-function toldThrough(progress: Progress): Revision {
+function deliveredThrough(progress: Progress): Revision {
   if (progress.kind !== 'behind') return 0;
   const { revision, sub } = progress.place;
   return sub === subMax ? revision : Math.max(0, revision - 1);

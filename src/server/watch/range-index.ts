@@ -71,8 +71,8 @@ export class RangeIndex<T> {
     if (order < 0) node.left = this.insert(node.left, span, value);
     else node.right = this.insert(node.right, span, value);
     const child = order < 0 ? node.left : node.right;
-    if (child === undefined || child.priority <= node.priority) return measured(node);
-    return order < 0 ? turnedRight(node, child) : turnedLeft(node, child);
+    if (child === undefined || child.priority <= node.priority) return updateReach(node);
+    return order < 0 ? rotateRight(node, child) : rotateLeft(node, child);
   }
 
   private without(node: Node<T> | undefined, span: KeySpan, value: T): Node<T> | undefined {
@@ -82,9 +82,9 @@ export class RangeIndex<T> {
     else if (order > 0) node.right = this.without(node.right, span, value);
     else if (node.values.delete(value) && node.values.size === 0) {
       this.rangeCount--;
-      return joined(node.left, node.right);
+      return merge(node.left, node.right);
     }
-    return measured(node);
+    return updateReach(node);
   }
 }
 
@@ -97,31 +97,31 @@ function visitBelow<T>(node: Node<T> | undefined, key: ByteString, visit: (value
 }
 
 /** Merges two trees. All ranges of `left` must sort before those of `right`. */
-function joined<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
+function merge<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
   if (left === undefined) return right;
   if (right === undefined) return left;
   if (left.priority > right.priority) {
-    left.right = joined(left.right, right);
-    return measured(left);
+    left.right = merge(left.right, right);
+    return updateReach(left);
   }
-  right.left = joined(left, right.left);
-  return measured(right);
+  right.left = merge(left, right.left);
+  return updateReach(right);
 }
 
-function turnedRight<T>(node: Node<T>, left: Node<T>): Node<T> {
+function rotateRight<T>(node: Node<T>, left: Node<T>): Node<T> {
   node.left = left.right;
-  left.right = measured(node);
-  return measured(left);
+  left.right = updateReach(node);
+  return updateReach(left);
 }
 
-function turnedLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
+function rotateLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
   node.right = right.left;
-  right.left = measured(node);
-  return measured(right);
+  right.left = updateReach(node);
+  return updateReach(right);
 }
 
 /** Recomputes the node's `reach` from its children, and returns the node. */
-function measured<T>(node: Node<T>): Node<T> {
+function updateReach<T>(node: Node<T>): Node<T> {
   let reach = node.end;
   for (const child of [node.left, node.right]) {
     if (child === undefined || reach === undefined) continue;

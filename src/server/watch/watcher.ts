@@ -4,9 +4,9 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { KeySpan, Revision } from '../../kv/commands.js';
-import type { HistoryPlace, Version } from '../../kv/records/schema.js';
-import type { StreamOut, StreamSource } from '../front/streams.js';
-import type { Payload, Telling } from './bundle.js';
+import type { HistoryPosition, Version } from '../../kv/records/schema.js';
+import type { StreamOut, StreamSource } from '../api/streams.js';
+import type { Payload, DeliveryOptions } from './event-batch.js';
 
 /** A watcher's delivery state. */
 export type Progress =
@@ -15,7 +15,7 @@ export type Progress =
   /** Synced: it has received everything that the hub has delivered, and gets changes as they are applied. */
   | { readonly kind: 'live' }
   /** Unsynced: it has received everything through `place`, which may be ahead of this node. */
-  | { readonly kind: 'behind'; readonly place: HistoryPlace }
+  | { readonly kind: 'behind'; readonly place: HistoryPosition }
   /**
    * Resyncing: it is receiving the entries of its ranges at `revision`, next from key `start` of range
    * `rangeAt`.
@@ -35,7 +35,7 @@ export const starting: Progress = { kind: 'starting' };
 export const live: Progress = { kind: 'live' };
 
 /** The watchers that have the same ranges and options. */
-export interface Audience extends Telling {
+export interface WatcherGroup extends DeliveryOptions {
   readonly name: string;
   /** Ascending and disjoint. */
   readonly ranges: readonly KeySpan[];
@@ -54,9 +54,9 @@ interface Waiting {
 /** Receives a watcher's notifications. */
 export interface WatcherOwner {
   /** Buffered bytes changed by this amount, which may be negative. */
-  holds(bytes: number): void;
+  bufferedBytesChanged(bytes: number): void;
   /** The watcher's stream has asked for a payload. */
-  reads(watcher: Watcher): void;
+  onRead(watcher: Watcher): void;
   closed(watcher: Watcher): void;
 }
 
@@ -64,7 +64,7 @@ export interface WatcherOwner {
 const waitingBytesMax = 262_144;
 
 export class Watcher implements StreamSource {
-  readonly audience: Audience;
+  readonly group: WatcherGroup;
   /** Whether to send the current state (resync) if its revision was compacted. */
   readonly resyncs: boolean;
   readonly out: StreamOut;
@@ -83,14 +83,14 @@ export class Watcher implements StreamSource {
   private readonly owner: WatcherOwner;
   private readonly waiting: Waiting[] = [];
 
-  constructor(audience: Audience, resyncs: boolean, out: StreamOut, owner: WatcherOwner) {
-    this.audience = audience;
+  constructor(group: WatcherGroup, resyncs: boolean, out: StreamOut, owner: WatcherOwner) {
+    this.group = group;
     this.resyncs = resyncs;
     this.out = out;
     this.owner = owner;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.waitingBytes < waitingBytesMax;
   }
 
@@ -106,7 +106,7 @@ export class Watcher implements StreamSource {
   put(payload: Payload, before?: Behind | Entries): void {
     this.waiting.push({ payload, before });
     this.waitingBytes += payload.bytes.length;
-    if (payload.holders++ === 0) this.owner.holds(payload.bytes.length);
+    if (payload.holders++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);
     this.out.wake();
   }
 
@@ -114,7 +114,7 @@ export class Watcher implements StreamSource {
    * Drops the payloads that can be delivered again, and blocks the watcher. Returns the position before the
    * first of them.
    */
-  takeBack(): Behind | Entries | undefined {
+  rewind(): Behind | Entries | undefined {
     const first = this.waiting.findIndex(({ before }) => before !== undefined);
     const before = this.waiting[first]?.before;
     if (before === undefined) return undefined;
@@ -126,7 +126,7 @@ export class Watcher implements StreamSource {
   next(): Uint8Array | undefined {
     const next = this.waiting.shift();
     if (next !== undefined) this.release(next.payload);
-    this.owner.reads(this);
+    this.owner.onRead(this);
     return next?.payload.bytes;
   }
 
@@ -137,6 +137,6 @@ export class Watcher implements StreamSource {
 
   private release(payload: Payload): void {
     this.waitingBytes -= payload.bytes.length;
-    if (--payload.holders === 0) this.owner.holds(-payload.bytes.length);
+    if (--payload.holders === 0) this.owner.bufferedBytesChanged(-payload.bytes.length);
   }
 }

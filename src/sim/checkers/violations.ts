@@ -73,7 +73,7 @@ const violationsMax = 50;
 export class Violations {
   readonly list: Violation[] = [];
   private readonly nowUs: () => number;
-  private readonly excused = new Set<InvariantId>();
+  private readonly suspended = new Set<InvariantId>();
 
   constructor(nowUs: () => number) {
     this.nowUs = nowUs;
@@ -84,12 +84,12 @@ export class Violations {
   }
 
   /** Ignores these invariants from now on, because an injected fault exceeds what they tolerate. */
-  excuse(ids: readonly InvariantId[]): void {
-    for (const id of ids) this.excused.add(id);
+  suspend(ids: readonly InvariantId[]): void {
+    for (const id of ids) this.suspended.add(id);
   }
 
   add(id: InvariantId, where: string, message: string): void {
-    if (this.excused.has(id)) return;
+    if (this.suspended.has(id)) return;
     if (this.list.length < violationsMax) this.list.push({ id, timeUs: this.nowUs(), where, message });
   }
 }

@@ -151,9 +151,9 @@ export function formatHistory(operations: Iterable<HistoryOperation>): string {
   const lines: string[] = [];
   for (const { c, op, k, keys, v, exp, steps, call, ret, out } of operations) {
     const { st, v: seen, rev, mod, ver, n } = out;
-    const told = { st, v: seen, rev, mod, ver, n };
+    const outcome = { st, v: seen, rev, mod, ver, n };
     // JSON leaves out what is undefined.
-    lines.push(JSON.stringify({ c, op, k: keys ?? k, v, exp, steps, call, ret, out: told }), '\n');
+    lines.push(JSON.stringify({ c, op, k: keys ?? k, v, exp, steps, call, ret, out: outcome }), '\n');
   }
   return lines.join('');
 }
@@ -170,8 +170,8 @@ export function describeHistoryOperation(operation: HistoryOperation): string {
   const version = out.ver === undefined || out.v === null ? '' : `, version ${out.ver}`;
   const deleted = out.n === undefined ? '' : `, ${out.n} deleted`;
   const times = `${call} to ${ret ?? 'the end'}`;
-  const answer = `${out.st}${seen}${version}${deleted}${revision}`;
-  return `${c}: ${op} ${what}${written}${condition} -> ${answer} (${times})`;
+  const result = `${out.st}${seen}${version}${deleted}${revision}`;
+  return `${c}: ${op} ${what}${written}${condition} -> ${result} (${times})`;
 }
 
 /** Formats the first few keys for messages. */
@@ -305,11 +305,11 @@ class LineReader {
     const st = this.oneOf(fields['st'], 'out.st', statuses);
     const { v, rev, mod, ver, n } = fields;
     const isRead = op === 'get' && st === 'ok';
-    const isJudged = op === 'cas' && st === 'fail' && v !== undefined;
-    if (!isRead && !isJudged) this.absent(v, 'out.v', `${op} with out.st ${quote(st)}`);
+    const isChecked = op === 'cas' && st === 'fail' && v !== undefined;
+    if (!isRead && !isChecked) this.absent(v, 'out.v', `${op} with out.st ${quote(st)}`);
     return {
       st,
-      ...(isRead || isJudged ? { v: this.stringOrNull(v, 'out.v') } : {}),
+      ...(isRead || isChecked ? { v: this.stringOrNull(v, 'out.v') } : {}),
       ...(rev === undefined ? {} : { rev: this.integer(rev, 'out.rev') }),
       ...(mod === undefined ? {} : { mod: this.integer(mod, 'out.mod') }),
       ...(ver === undefined ? {} : { ver: this.integer(ver, 'out.ver') }),

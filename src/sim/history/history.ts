@@ -101,7 +101,7 @@ export function tookEffect({ call, result }: OperationRecord): boolean {
 }
 
 /** Whether the requested consistency level allows a stale read. */
-export function mayBeOld({ call }: OperationRecord): boolean {
+export function mayBeStale({ call }: OperationRecord): boolean {
   const level = 'consistency' in call ? call.consistency?.kind : undefined;
   return level === 'serializable' || level === 'bounded';
 }
@@ -109,8 +109,8 @@ export function mayBeOld({ call }: OperationRecord): boolean {
 /** Formats an operation for violations and traces. */
 export function describeOperation({ client, call, result }: OperationRecord): string {
   if (call.kind === 'transaction') {
-    const way = call.readsFirst ? 'read, then write' : 'transaction';
-    return `${client}: ${way} (${call.steps.map(describeStep).join(', ')}) -> ${describeResult(result)}`;
+    const mode = call.readsFirst ? 'read, then write' : 'transaction';
+    return `${client}: ${mode} (${call.steps.map(describeStep).join(', ')}) -> ${describeResult(result)}`;
   }
   const condition = 'condition' in call && call.condition !== undefined ? ` if ${call.condition}` : '';
   const what = call.kind === 'range' ? `range from ${call.start}` : `${call.kind} ${call.key}`;

@@ -1,5 +1,5 @@
 // Records what watches delivered, as input for the watch checker. A watch can resume in a new process; each
-// `WatchLife` covers one process. Keys and values are strings here.
+// `WatchSession` covers one process. Keys and values are strings here.
 
 import type { Revision } from '../../kv/commands.js';
 import type { WatchPosition } from '../../client/options.js';
@@ -30,7 +30,7 @@ export type WatchNote =
   | { readonly kind: 'refused'; readonly message: string }
   | { readonly kind: 'ended'; readonly code: string };
 
-export interface WatchLife {
+export interface WatchSession {
   /** Microseconds of virtual time. */
   readonly openedUs: number;
   /** The position to resume after; `undefined` if the node chooses the start. */
@@ -43,5 +43,5 @@ export interface WatchLife {
 
 export interface WatchRecord extends Pick<WatcherPlan, 'prefix' | 'from' | 'previous'> {
   readonly name: string;
-  readonly lives: WatchLife[];
+  readonly lives: WatchSession[];
 }

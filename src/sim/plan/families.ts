@@ -5,21 +5,29 @@
 // once, because no data may be lost even without a majority.
 
 import type { Prng } from '../../base/prng.js';
-import { damageSwitchedOn, drawVictims } from './fault-atlas.js';
-import { theLeader, type DamageKind, type Fault } from './faults.js';
-import { births, blackout, crash, type FaultScope, killsThenPower, succession, target } from './dramas.js';
+import { enabledCorruptionKinds, pickVictims } from './corruption-limits.js';
+import { leaderPlaceholder, type CorruptionKind, type Fault } from './faults.js';
+import {
+  bootstrapCrashes,
+  clusterPowerLoss,
+  crash,
+  type FaultScope,
+  killsThenPower,
+  succession,
+  target,
+} from './compound-faults.js';
 import {
   isolate,
   leaderAlone,
   leaderWithoutClients,
   oneWay,
   patchwork,
-  topologyWays,
+  topologyRoutes,
   topologies,
-  someWays,
+  someRoutes,
   split,
   splitBySize,
-  waysBetween,
+  routesBetween,
 } from './topologies.js';
 import type { LinkMode } from '../world/network/connection.js';
 
@@ -33,8 +41,8 @@ const networkFamilies: Readonly<Record<string, Family>> = {
     return [{ kind: 'cut', atMs, untilMs, ways }];
   },
   isolation: (random, { nodes }, atMs, untilMs) => {
-    const lonely = random.chance(0.3) ? theLeader.name : random.pick(nodes);
-    return [{ kind: 'cut', atMs, untilMs, ways: isolate(lonely, nodes) }];
+    const isolated = random.chance(0.3) ? leaderPlaceholder.name : random.pick(nodes);
+    return [{ kind: 'cut', atMs, untilMs, ways: isolate(isolated, nodes) }];
   },
   deposition: (random, scope, atMs, untilMs) => [
     { kind: 'cut', atMs, untilMs, refuses: random.chance(0.5), ways: leaderAlone(random, scope) },
@@ -45,13 +53,13 @@ const networkFamilies: Readonly<Record<string, Family>> = {
     { kind: 'cut', atMs, untilMs, ways: patchwork(random, nodes) },
   ],
   shape: (random, { nodes }, atMs, untilMs) => {
-    const ways = topologyWays(random, random.pick(topologies), nodes);
+    const ways = topologyRoutes(random, random.pick(topologies), nodes);
     return [{ kind: 'cut', atMs, untilMs, refuses: random.chance(0.3), ways }];
   },
   clientCut: (random, scope, atMs, untilMs) => {
     const ways = random.chance(0.5)
       ? leaderWithoutClients(random, scope)
-      : waysBetween([random.pick(scope.nodes)], scope.clients);
+      : routesBetween([random.pick(scope.nodes)], scope.clients);
     return [{ kind: 'cut', atMs, untilMs, ways }];
   },
   flapping: (random, scope, atMs, untilMs) => {
@@ -62,22 +70,22 @@ const networkFamilies: Readonly<Record<string, Family>> = {
     return [{ kind: 'flap', atMs, untilMs, ways: shape, periodMs, shutMs }];
   },
   clog: (random, scope, atMs, untilMs) => [
-    { kind: 'clog', atMs, untilMs: Math.min(untilMs, atMs + 5_000), ways: someWays(random, scope) },
+    { kind: 'clog', atMs, untilMs: Math.min(untilMs, atMs + 5_000), ways: someRoutes(random, scope) },
   ],
   halfOpen: (random, scope, atMs, untilMs) => [
-    { kind: 'halfOpen', atMs, untilMs, ways: someWays(random, scope) },
+    { kind: 'halfOpen', atMs, untilMs, ways: someRoutes(random, scope) },
   ],
-  resets: (random, scope, atMs) => [{ kind: 'reset', atMs, ways: someWays(random, scope) }],
+  resets: (random, scope, atMs) => [{ kind: 'reset', atMs, ways: someRoutes(random, scope) }],
   throttle: (random, scope, atMs, untilMs) => {
     const bytesPerSecond = random.pick([3_000, 20_000, 200_000]);
     const bufferBytesMax = bytesPerSecond * random.pick([0.5, 2]);
     return [
-      { kind: 'throttle', atMs, untilMs, ways: someWays(random, scope), bytesPerSecond, bufferBytesMax },
+      { kind: 'throttle', atMs, untilMs, ways: someRoutes(random, scope), bytesPerSecond, bufferBytesMax },
     ];
   },
   storm: (random, { peerMode }, atMs, untilMs) => [storm(random, peerMode, atMs, untilMs)],
   lossyWays: (random, scope, atMs, untilMs) => [
-    { ...storm(random, scope.peerMode, atMs, untilMs), ways: someWays(random, scope) },
+    { ...storm(random, scope.peerMode, atMs, untilMs), ways: someRoutes(random, scope) },
   ],
   delay: (random, scope, atMs, untilMs) => [
     {
@@ -88,7 +96,7 @@ const networkFamilies: Readonly<Record<string, Family>> = {
       duplication: 0,
       reordering: 0,
       latencyFactor: random.pick([20, 100]),
-      ...(random.chance(0.5) ? { ways: someWays(random, scope) } : {}),
+      ...(random.chance(0.5) ? { ways: someRoutes(random, scope) } : {}),
     },
   ],
 };
@@ -192,8 +200,8 @@ const diskFamilies: Readonly<Record<string, Family>> = {
   ],
 };
 
-/** The corruption families. They are generated once per run, because fault-atlas.ts limits their victims. */
-const damageFamilies: Readonly<Record<string, readonly DamageKind[]>> = {
+/** The corruption families. They are generated once per run, because corruption-limits.ts limits their victims. */
+const corruptionFamilies: Readonly<Record<string, readonly CorruptionKind[]>> = {
   rot: ['bitFlip', 'misdirected'],
   storeRot: ['storeOpen', 'storeValue'],
   wipe: ['wipe'],
@@ -204,14 +212,14 @@ const lastingFamilies = { ...networkFamilies, ...processFamilies, ...diskFamilie
 /** The names of all families, except corruption families that are disabled. */
 export const familyNames: readonly string[] = [
   ...Object.keys(lastingFamilies),
-  ...Object.keys(damageFamilies).filter((name) => kindsOf(name).length > 0),
+  ...Object.keys(corruptionFamilies).filter((name) => kindsOf(name).length > 0),
   'birth',
   'rollback',
 ];
 
 /** Picks a run's families and generates their faults, sorted by time. */
 export function planFaults(random: Prng, scope: FaultScope): { families: string[]; faults: Fault[] } {
-  const chosen = [...(scope.families ?? drawFamilies(random))];
+  const chosen = [...(scope.families ?? pickFamilies(random))];
   const faults: Fault[] = [];
   // In some runs faults start immediately, and so hit the bootstrap.
   const beginMs = random.chance(0.3) ? 0 : 1_200;
@@ -230,48 +238,50 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
       // Each round needs a leader to start with.
       if (name === 'succession') atMs = Math.max(atMs, ...drawn.map((fault) => fault.atMs + 2_000));
     }
-    if (name === 'power' && random.chance(0.5)) faults.push(...blackout(random, scope));
+    if (name === 'power' && random.chance(0.5)) faults.push(...clusterPowerLoss(random, scope));
     if (name === 'kill' && random.chance(0.7)) faults.push(...killsThenPower(random, scope));
   }
-  if (chosen.includes('birth')) faults.push(...births(random, scope));
-  faults.push(...damages(random, scope, chosen));
+  if (chosen.includes('birth')) faults.push(...bootstrapCrashes(random, scope));
+  faults.push(...corruptionFaults(random, scope, chosen));
   return { families: chosen, faults: faults.sort((a, b) => a.atMs - b.atMs) };
 }
 
-function drawFamilies(random: Prng): string[] {
-  const lot = random.fraction();
+function pickFamilies(random: Prng): string[] {
+  const sample = random.fraction();
   const remaining = [...familyNames];
   // No family tests the healthy cluster; all families test interactions between many faults.
-  const count = lot < 0.04 ? 0 : lot < 0.15 ? 1 : lot < 0.22 ? remaining.length : random.integer(2, 5);
+  const count =
+    sample < 0.04 ? 0 : sample < 0.15 ? 1 : sample < 0.22 ? remaining.length : random.integer(2, 5);
   const drawn: string[] = [];
   while (drawn.length < count) drawn.push(...remaining.splice(random.integer(0, remaining.length - 1), 1));
   return drawn;
 }
 
 /** Before this time the nodes have no data to lose. */
-const damageFromMs = 2_500;
+const corruptionFromMs = 2_500;
 
 /**
  * Generates corruption on a minority of nodes. A run uses one such family, because their expected outcomes
  * conflict.
  */
-function damages(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
+function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
   const { safetyMs, nodes } = scope;
-  const victims = drawVictims(random, nodes.length);
-  const names = chosen.filter((name) => name === 'rollback' || Object.hasOwn(damageFamilies, name));
+  const victims = pickVictims(random, nodes.length);
+  const names = chosen.filter((name) => name === 'rollback' || Object.hasOwn(corruptionFamilies, name));
   const name = names[0];
   const [first] = victims;
-  if (name === undefined || first === undefined || safetyMs <= damageFromMs) return [];
-  const moment = (): number => random.integer(damageFromMs, Math.max(damageFromMs, safetyMs - 3_000));
+  if (name === undefined || first === undefined || safetyMs <= corruptionFromMs) return [];
+  const randomTime = (): number =>
+    random.integer(corruptionFromMs, Math.max(corruptionFromMs, safetyMs - 3_000));
   if (name === 'rollback') {
-    const atMs = moment();
+    const atMs = randomTime();
     const backAtMs = Math.min(safetyMs, atMs + random.integer(500, 8_000));
     return [{ kind: 'rollback', atMs, node: first, backAtMs, downMs: random.integer(50, 500) }];
   }
   return victims.flatMap((node) =>
     Array.from({ length: name === 'wipe' ? 1 : random.integer(1, 3) }, (): Fault[] => {
       const damage = random.pick(kindsOf(name));
-      const atMs = moment();
+      const atMs = randomTime();
       const downMs = random.integer(100, 2_000);
       // Prefer the newest log entries, which the store does not have yet.
       const position = random.chance(0.6) ? 1 - random.fraction() / 30 : random.fraction();
@@ -282,8 +292,8 @@ function damages(random: Prng, scope: FaultScope, chosen: readonly string[]): Fa
   );
 }
 
-function kindsOf(family: string): DamageKind[] {
-  return (damageFamilies[family] ?? []).filter((kind) => damageSwitchedOn.includes(kind));
+function kindsOf(family: string): CorruptionKind[] {
+  return (corruptionFamilies[family] ?? []).filter((kind) => enabledCorruptionKinds.includes(kind));
 }
 
 /** A topology on a small cluster may cut no route at all. */

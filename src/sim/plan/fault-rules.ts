@@ -16,17 +16,17 @@ import {
   type FieldChecks,
   time,
   ways,
-} from './file-checks.js';
+} from './file-validators.js';
 import { formatLevels } from '../../kv/format-level.js';
-import { newerLevel } from '../world/machine/software.js';
+import { newerLevel } from '../world/machine/versions.js';
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/folders.js';
-import type { Forgery } from '../world/stranger/forgeries.js';
+import type { EntryFate } from '../world/disk/directories.js';
+import type { Forgery } from '../world/attacker/forgeries.js';
 import type {
   CrashFault,
   CrashPhase,
-  DamageKind,
+  CorruptionKind,
   DiskOperation,
   Fault,
   FaultOf,
@@ -34,13 +34,13 @@ import type {
 } from './faults.js';
 
 /** The expected behaviour of a machine after corruption. */
-export type DamageOutcome =
+export type CorruptionOutcome =
   /** It detects the corruption, repairs itself from its peers and is fully functional in the healed phase. */
   | 'recovers'
   /** It must stop with IDENTITY and never vote again. The others continue without it. */
   | 'stops';
 
-export const damageOutcomes: Readonly<Record<DamageKind, DamageOutcome>> = {
+export const corruptionOutcomes: Readonly<Record<CorruptionKind, CorruptionOutcome>> = {
   bitFlip: 'recovers',
   misdirected: 'recovers',
   storeOpen: 'recovers',
@@ -52,7 +52,7 @@ export const damageOutcomes: Readonly<Record<DamageKind, DamageOutcome>> = {
 /** What a fault does to a disk beyond what crashes do. */
 export type Harm =
   | 'none'
-  | DamageOutcome
+  | CorruptionOutcome
   /** More than the cluster tolerates: acknowledged writes may be lost, and fewer invariants are checked. */
   | 'loses';
 
@@ -72,14 +72,14 @@ interface FaultRule<F extends Fault> {
 
 /** From `atMs` to `untilMs`. */
 const lasting = { atMs: time, untilMs: time };
-const onWays = { ...lasting, ways };
+const onRoutes = { ...lasting, ways };
 const onNode = { atMs: time, node: integer };
 const onNodeLasting = { ...lasting, node: integer };
 
 const levels = integerFrom(formatLevels.min, newerLevel);
 const unsyncedFates = oneOf<UnsyncedFate>({ none: 1, prefix: 1, subset: 1, all: 1 });
 const entryFates = oneOf<EntryFate>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const damageKinds = oneOf<DamageKind>({
+const corruptionKinds = oneOf<CorruptionKind>({
   bitFlip: 1,
   misdirected: 1,
   storeOpen: 1,
@@ -111,14 +111,14 @@ const short = { end: 'none', mayEndEarly: false, harm: none } as const;
 const until = { end: 'untilMs', mayEndEarly: true, lengths: [], harm: none } as const;
 
 export const faultRules = {
-  cut: { words: 'network routes are cut', fields: { ...onWays, refuses: optional(boolean) }, ...until },
+  cut: { words: 'network routes are cut', fields: { ...onRoutes, refuses: optional(boolean) }, ...until },
   flap: {
     words: 'routes are repeatedly cut and restored',
-    fields: { ...onWays, periodMs: positive, shutMs: time },
+    fields: { ...onRoutes, periodMs: positive, shutMs: time },
     ...until,
   },
-  clog: { words: 'messages are held, then delivered in one burst', fields: onWays, ...until },
-  halfOpen: { words: 'connections silently drop messages, then break', fields: onWays, ...until },
+  clog: { words: 'messages are held, then delivered in one burst', fields: onRoutes, ...until },
+  halfOpen: { words: 'connections silently drop messages, then break', fields: onRoutes, ...until },
   reset: { words: 'connections are reset', fields: { atMs: time, ways }, ...short, lengths: [] },
   wrongTerm: {
     words: 'a bit flips in the term of a message',
@@ -129,7 +129,7 @@ export const faultRules = {
   },
   throttle: {
     words: 'bandwidth is limited',
-    fields: { ...onWays, bytesPerSecond: positive, bufferBytesMax: positive },
+    fields: { ...onRoutes, bytesPerSecond: positive, bufferBytesMax: positive },
     ...until,
   },
   conditions: {
@@ -145,10 +145,10 @@ export const faultRules = {
   },
   damage: {
     words: 'data on a disk is corrupted',
-    fields: { ...onNode, downMs: time, damage: damageKinds, position: fraction },
+    fields: { ...onNode, downMs: time, damage: corruptionKinds, position: fraction },
     ...short,
     lengths: ['downMs'],
-    harm: ({ damage }) => damageOutcomes[damage],
+    harm: ({ damage }) => corruptionOutcomes[damage],
   },
   restart: {
     words: 'a node restarts gracefully',

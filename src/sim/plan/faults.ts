@@ -1,28 +1,28 @@
 // The types of all faults that a plan can contain. The fault driver injects them, fault-rules.ts holds their
-// metadata, and fault-atlas.ts limits corruption. Times are virtual milliseconds since the start of the run.
+// metadata, and corruption-limits.ts limits corruption. Times are virtual milliseconds since the start of the run.
 
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/folders.js';
-import type { Forgery } from '../world/stranger/forgeries.js';
+import type { EntryFate } from '../world/disk/directories.js';
+import type { Forgery } from '../world/attacker/forgeries.js';
 
 /**
  * A placeholder for a node's index or name: the leader when the fault starts, or the first node if there is
  * none.
  */
-export const theLeader = { position: -1, name: 'leader' } as const;
+export const leaderPlaceholder = { position: -1, name: 'leader' } as const;
 
 /** A placeholder for the names of all nodes except the leader. */
-export const theFollowers = 'followers';
+export const followersPlaceholder = 'followers';
 
 /** A directed route between two hosts, by name. */
-export type Way = readonly [from: string, to: string];
+export type Route = readonly [from: string, to: string];
 
 /** A fault that affects routes for a period. */
-interface OnWays {
+interface OnRoutes {
   readonly atMs: number;
   readonly untilMs: number;
-  readonly ways: readonly Way[];
+  readonly ways: readonly Route[];
 }
 
 /** A fault on one machine, identified by its index. */
@@ -33,21 +33,21 @@ interface OnNode {
 
 /** A fault on the routes between hosts. */
 export type NetworkFault =
-  | (OnWays & {
+  | (OnRoutes & {
       readonly kind: 'cut';
       /** If true, connections break immediately; otherwise they break after a timeout. */
       readonly refuses?: boolean;
     })
   /** The routes are cut for the first `shutMs` of every `periodMs`. */
-  | (OnWays & { readonly kind: 'flap'; readonly periodMs: number; readonly shutMs: number })
+  | (OnRoutes & { readonly kind: 'flap'; readonly periodMs: number; readonly shutMs: number })
   /** Messages are held and then delivered in one burst, without breaking connections. */
-  | (OnWays & { readonly kind: 'clog' })
+  | (OnRoutes & { readonly kind: 'clog' })
   /** Existing connections silently drop everything sent on the routes, and break when the fault ends. */
-  | (OnWays & { readonly kind: 'halfOpen' })
+  | (OnRoutes & { readonly kind: 'halfOpen' })
   /** Connections on the routes break immediately and lose some messages in flight. */
-  | { readonly kind: 'reset'; readonly atMs: number; readonly ways: readonly Way[] }
+  | { readonly kind: 'reset'; readonly atMs: number; readonly ways: readonly Route[] }
   /** Limits the routes' bandwidth, and the bytes buffered before `send` fails. */
-  | (OnWays & {
+  | (OnRoutes & {
       readonly kind: 'throttle';
       readonly bytesPerSecond: number;
       readonly bufferBytesMax: number;
@@ -56,13 +56,18 @@ export type NetworkFault =
    * Flips this bit in the term of the next Raft message on each route, undetected by checksums. Only high
    * bits are used, because a smaller error could produce a real term.
    */
-  | { readonly kind: 'wrongTerm'; readonly atMs: number; readonly ways: readonly Way[]; readonly bit: number }
+  | {
+      readonly kind: 'wrongTerm';
+      readonly atMs: number;
+      readonly ways: readonly Route[];
+      readonly bit: number;
+    }
   | {
       readonly kind: 'conditions';
       readonly atMs: number;
       readonly untilMs: number;
       /** The affected routes; all if absent. */
-      readonly ways?: readonly Way[];
+      readonly ways?: readonly Route[];
       readonly loss: number;
       readonly duplication: number;
       readonly reordering: number;
@@ -103,10 +108,10 @@ export function nextOf(fault: CrashFault): CrashFault {
 }
 
 /**
- * Disk corruption, within the limits of fault-atlas.ts. The machine goes down and restarts on the corrupt
+ * Disk corruption, within the limits of corruption-limits.ts. The machine goes down and restarts on the corrupt
  * disk.
  */
-export type DamageFault = OnNode & {
+export type CorruptionFault = OnNode & {
   readonly kind: 'damage';
   readonly downMs: number;
   /**
@@ -118,19 +123,19 @@ export type DamageFault = OnNode & {
    * - `otherState`: the store is well-formed but has a different state hash.
    * - `wipe`: the whole disk is erased.
    */
-  readonly damage: DamageKind;
+  readonly damage: CorruptionKind;
   /** Selects the location, from 0 (the oldest byte) to 1, and the bit. */
   readonly position: number;
 };
 
-export type DamageKind = 'bitFlip' | 'misdirected' | 'storeOpen' | 'storeValue' | 'otherState' | 'wipe';
+export type CorruptionKind = 'bitFlip' | 'misdirected' | 'storeOpen' | 'storeValue' | 'otherState' | 'wipe';
 
 export type DiskOperation = 'write' | 'shortWrite' | 'sync' | 'read' | 'batch';
 
 /** A fault on one machine. */
 export type MachineFault =
   | CrashFault
-  | DamageFault
+  | CorruptionFault
   /** A graceful shutdown with leadership transfer, followed by a restart. */
   | (OnNode & { readonly kind: 'restart'; readonly downMs: number })
   | (OnNode & { readonly kind: 'pause'; readonly forMs: number; readonly resume: ResumeOrder })
@@ -186,7 +191,7 @@ export interface Rollback extends OnNode {
 }
 
 /** Asks the leader to upgrade the cluster to this format level. */
-export interface RaiseRequest {
+export interface UpgradeRequest {
   readonly kind: 'raiseFormat';
   readonly atMs: number;
   readonly level: number;
@@ -196,21 +201,21 @@ export interface RaiseRequest {
  * An attacker connects to a node and impersonates another node. It can reach every address, but cannot
  * eavesdrop and lacks the cluster secret.
  */
-export interface Visit extends OnNode {
+export interface AttackerDial extends OnNode {
   readonly kind: 'visit';
   readonly name: string;
   readonly says: Forgery;
 }
 
 /** The attacker accepts connections at a node's address whenever that node is unreachable. */
-export interface Impostor extends OnNode {
+export interface AttackerListen extends OnNode {
   readonly kind: 'impostor';
   readonly untilMs: number;
   readonly says: Forgery;
 }
 
 /** Another user intercepts the next write of the client at this index, and tries to use its session. */
-export interface Theft {
+export interface SessionHijack {
   readonly kind: 'theft';
   readonly atMs: number;
   readonly client: number;
@@ -252,17 +257,17 @@ export type Fault =
   | MachineFault
   | ClientPause
   | Rollback
-  | RaiseRequest
-  | Visit
-  | Impostor
-  | Theft
+  | UpgradeRequest
+  | AttackerDial
+  | AttackerListen
+  | SessionHijack
   | MemberFault;
 
 /** The fault of one kind. */
 export type FaultOf<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>;
 
 /** The permanent fault of a node outside the core during the healed phase. */
-export type Aftermath =
+export type PermanentFault =
   /** Never starts again. */
   | 'dead'
   /** No message reaches it or leaves it. */
@@ -283,5 +288,5 @@ export interface CorePlan {
   /** The indexes of a majority of the machines. */
   readonly nodes: readonly number[];
   /** One entry for each other machine, ascending. */
-  readonly others: readonly { readonly node: number; readonly state: Aftermath }[];
+  readonly others: readonly { readonly node: number; readonly state: PermanentFault }[];
 }

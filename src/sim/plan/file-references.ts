@@ -2,76 +2,76 @@
 // must be survivable. Field types must already have been checked. No fault kind is named here, so a new kind
 // needs no change.
 
-import { checkAtlas } from './fault-atlas.js';
+import { checkCorruptionLimits } from './corruption-limits.js';
 import { endOf, ruleOf } from './fault-rules.js';
-import { theFollowers, theLeader, type CorePlan, type Way } from './faults.js';
-import { refuse } from './file-checks.js';
+import { followersPlaceholder, leaderPlaceholder, type CorePlan, type Route } from './faults.js';
+import { reject } from './file-validators.js';
 import type { Plan, PlannedOperation } from './plan.js';
 
 /** Throws INVALID_ARGUMENT for the first inconsistency. */
 export function checkReferences(plan: Plan): void {
   const { clients, watchers = [], leaseholders = [], operations, faults, core } = plan;
   const machines = [...plan.machines, ...(plan.spares ?? [])];
-  if (plan.machines.length === 0) refuse('machines', 'is empty, a cluster has at least one node');
+  if (plan.machines.length === 0) reject('machines', 'is empty, a cluster has at least one node');
   const hosts = [...machines, ...clients].map(({ name }) => name);
   for (const [i, name] of hosts.entries()) {
     const where = i < machines.length ? `machines[${i}]` : `clients[${i - machines.length}]`;
     if (hosts.indexOf(name) < i)
-      refuse(`${where}.name`, `is ${JSON.stringify(name)}, which is already in use`);
+      reject(`${where}.name`, `is ${JSON.stringify(name)}, which is already in use`);
   }
   checkOrder(operations, 'operations');
   for (const [i, operation] of operations.entries()) {
-    checkPosition(operation.client, clients.length, 0, `operations[${i}].client`);
+    checkIndex(operation.client, clients.length, 0, `operations[${i}].client`);
     checkSteps(operation, `operations[${i}]`);
   }
   for (const [i, { client }] of leaseholders.entries()) {
-    checkPosition(client, clients.length, 0, `leaseholders[${i}].client`);
+    checkIndex(client, clients.length, 0, `leaseholders[${i}].client`);
   }
   for (const [i, { client }] of watchers.entries()) {
-    checkPosition(client, clients.length, 0, `watchers[${i}].client`);
+    checkIndex(client, clients.length, 0, `watchers[${i}].client`);
   }
   checkOrder(faults, 'faults');
-  const known = new Set([...hosts, theLeader.name, theFollowers]);
+  const known = new Set([...hosts, leaderPlaceholder.name, followersPlaceholder]);
   for (const [i, fault] of faults.entries()) {
     const fields: Readonly<Record<string, unknown>> = { ...fault };
     const where = `faults[${i}]`;
     const endMs = endOf(fault);
     if (endMs !== undefined && endMs < fault.atMs) {
-      refuse(`${where}.${ruleOf(fault).end}`, `is ${endMs}, before its atMs ${fault.atMs}`);
+      reject(`${where}.${ruleOf(fault).end}`, `is ${endMs}, before its atMs ${fault.atMs}`);
     }
     if ('node' in fault) {
-      checkPosition(fault.node, machines.length, theLeader.position, `${where}.node`);
+      checkIndex(fault.node, machines.length, leaderPlaceholder.position, `${where}.node`);
     }
     for (const field of ['replaces', 'by']) {
       const position = fields[field];
-      if (typeof position === 'number') checkPosition(position, machines.length, 0, `${where}.${field}`);
+      if (typeof position === 'number') checkIndex(position, machines.length, 0, `${where}.${field}`);
     }
     if (typeof fields['client'] === 'number') {
-      checkPosition(fields['client'], clients.length, 0, `${where}.client`);
+      checkIndex(fields['client'], clients.length, 0, `${where}.client`);
     }
-    if (Array.isArray(fields['ways'])) checkWays(fields['ways'] as Way[], known, `${where}.ways`);
+    if (Array.isArray(fields['ways'])) checkRoutes(fields['ways'] as Route[], known, `${where}.ways`);
   }
   if (core !== undefined) checkCore(core, plan.machines.length);
-  checkAtlas(plan.machines.length, faults);
+  checkCorruptionLimits(plan.machines.length, faults);
 }
 
 /** Checks that a transaction has executable steps, and that other operations have none. */
 function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, where: string): void {
   if ((kind === 'transaction') !== steps.length > 0) {
-    refuse(
+    reject(
       `${where}.steps`,
       `has ${steps.length} items for a ${kind}: a transaction needs at least one step, and other operations take none`,
     );
   }
   if (kind === 'transaction' && !steps.some((step) => step.key === key)) {
-    refuse(`${where}.key`, `is ${JSON.stringify(key)}, which none of its steps uses`);
+    reject(`${where}.key`, `is ${JSON.stringify(key)}, which none of its steps uses`);
   }
   for (const [i, { op, key: ofStep }] of steps.entries()) {
     const again = steps.findIndex((step) => step.key === ofStep);
     const isSet = op === 'add' || op === 'set';
     // Each member of a set is a key of its own.
-    if (again < i && !isSet) refuse(`${where}.steps[${i}].key`, 'repeats the key of an earlier step');
-    if (isSet && readsFirst === true) refuse(`${where}.readsFirst`, 'is true, but a step uses a set');
+    if (again < i && !isSet) reject(`${where}.steps[${i}].key`, 'repeats the key of an earlier step');
+    if (isSet && readsFirst === true) reject(`${where}.readsFirst`, 'is true, but a step uses a set');
   }
 }
 
@@ -79,10 +79,10 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
 function checkCore({ nodes, others }: CorePlan, machines: number): void {
   const positions = [...nodes, ...others.map(({ node }) => node)].sort((a, b) => a - b);
   if (positions.length !== machines || positions.some((position, i) => position !== i)) {
-    refuse('core', `must name each of the positions 0 to ${machines - 1} once, in nodes or in others`);
+    reject('core', `must name each of the positions 0 to ${machines - 1} once, in nodes or in others`);
   }
   if (2 * nodes.length <= machines) {
-    refuse('core.nodes', `are ${nodes.length} of ${machines} machines, it must be a majority`);
+    reject('core.nodes', `are ${nodes.length} of ${machines} machines, it must be a majority`);
   }
 }
 
@@ -90,21 +90,21 @@ function checkOrder(timed: readonly { readonly atMs: number }[], where: string):
   let previousMs = 0;
   for (const [i, { atMs }] of timed.entries()) {
     if (atMs < previousMs)
-      refuse(`${where}[${i}].atMs`, `is ${atMs}, earlier than the previous item at ${previousMs}`);
+      reject(`${where}[${i}].atMs`, `is ${atMs}, earlier than the previous item at ${previousMs}`);
     previousMs = atMs;
   }
 }
 
-function checkPosition(position: number, length: number, min: number, where: string): void {
+function checkIndex(position: number, length: number, min: number, where: string): void {
   if (position >= min && position < length) return;
-  refuse(where, `is ${position}, the positions are ${min} to ${length - 1}`);
+  reject(where, `is ${position}, the positions are ${min} to ${length - 1}`);
 }
 
-function checkWays(ways: readonly Way[], known: ReadonlySet<string>, where: string): void {
-  for (const [i, way] of ways.entries()) {
-    const unknown = way.find((host) => !known.has(host));
+function checkRoutes(ways: readonly Route[], known: ReadonlySet<string>, where: string): void {
+  for (const [i, route] of ways.entries()) {
+    const unknown = route.find((host) => !known.has(host));
     if (unknown !== undefined) {
-      refuse(`${where}[${i}]`, `names ${JSON.stringify(unknown)}; the hosts are ${[...known].join(', ')}`);
+      reject(`${where}[${i}]`, `names ${JSON.stringify(unknown)}; the hosts are ${[...known].join(', ')}`);
     }
   }
 }

@@ -9,7 +9,7 @@ import { membersMax } from '../../server/config/members.js';
 import { type StepKind, stepKindTable } from '../history/steps.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';
-import type { Aftermath, CorePlan } from './faults.js';
+import type { PermanentFault, CorePlan } from './faults.js';
 import {
   boolean,
   type Check,
@@ -24,13 +24,13 @@ import {
   optional,
   path as at,
   positive,
-  refuse,
+  reject,
   type FieldChecks,
   text,
   textUpTo,
   prefixUpTo,
   time,
-} from './file-checks.js';
+} from './file-validators.js';
 import { faultRules } from './fault-rules.js';
 import { checkReferences } from './file-references.js';
 import type {
@@ -45,7 +45,7 @@ import type {
   WatcherPlan,
 } from './plan.js';
 import { nodeConfigOf } from '../world/machine/config.js';
-import { newerLevel } from '../world/machine/software.js';
+import { newerLevel } from '../world/machine/versions.js';
 
 /** The only supported version. */
 const formatVersion: Plan['formatVersion'] = 1;
@@ -162,7 +162,7 @@ const coreFields: FieldChecks<CorePlan> = {
   others: list(
     objectOf<CorePlan['others'][number]>({
       node: integer,
-      state: oneOf<Aftermath>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
+      state: oneOf<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
     }),
   ),
 };
@@ -269,7 +269,7 @@ function checkKnobs(knobs: Knobs): void {
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
     const [where = '', ...rest] = error.message.replace(configNames, knobOf).split(' ');
-    refuse(where, rest.join(' '));
+    reject(where, rest.join(' '));
   }
 }
 
@@ -277,19 +277,19 @@ function checkKnobs(knobs: Knobs): void {
 const configNames = /\b(?:([a-z]+)\.)?(\w+)\b/g;
 
 /** Translates a setting name to its path in the plan. Other text is returned unchanged. */
-function knobOf(words: string, group: string | undefined, name: string): string {
+function knobOf(description: string, group: string | undefined, name: string): string {
   const knob = group === 'snapshot' ? `snapshot${name.slice(0, 1).toUpperCase()}${name.slice(1)}` : name;
-  return Object.hasOwn(knobsFields, knob) ? `knobs.${knob}` : words;
+  return Object.hasOwn(knobsFields, knob) ? `knobs.${knob}` : description;
 }
 
 function checkFault(value: unknown, where: string): void {
   const kind = typeof value === 'object' && value !== null && 'kind' in value ? value.kind : undefined;
-  if (kind === undefined) refuse(at(where, 'kind'), 'is missing');
+  if (kind === undefined) reject(at(where, 'kind'), 'is missing');
   const rules: Readonly<Record<string, { readonly fields: Readonly<Record<string, Check>> }>> = faultRules;
   const shape = typeof kind === 'string' && Object.hasOwn(rules, kind) ? rules[kind]?.fields : undefined;
   if (shape === undefined) {
     const known = Object.keys(rules).join(', ');
-    refuse(at(where, 'kind'), `is ${JSON.stringify(kind)}; the known faults are ${known}`);
+    reject(at(where, 'kind'), `is ${JSON.stringify(kind)}; the known faults are ${known}`);
   }
   objectOf({ kind: text, ...shape })(value, where);
 }

@@ -1,6 +1,6 @@
 // The types of a plan: a complete description of a run's environment, workload and faults. A plan stays valid
 // when a person or the shrinker removes parts of it. Times are virtual milliseconds since the start of the
-// run. draw.ts generates plans.
+// run. generate.ts generates plans.
 
 import type { CorePlan, Fault } from './faults.js';
 import type { Consistency } from '../../wire/clients/consistency.js';

@@ -2,7 +2,7 @@
 // separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
-import { leases } from './shapes/leases.js';
+import { leases } from './scenarios/leases.js';
 import type { ClientPlan, Plan } from './plan.js';
 
 const leaseShare = 0.15;
@@ -14,9 +14,9 @@ const shapedShare = 0.15;
  * Changes the read consistency of some plans. With `hasChosenShape` the plan's scenario is never replaced.
  */
 export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false): Plan {
-  const lot = random.fraction();
+  const sample = random.fraction();
   // Leases delay elections, so they are not used in runs that limit unavailability.
-  if (lot < leaseShare && plan.steady === undefined) {
+  if (sample < leaseShare && plan.steady === undefined) {
     const isLarge = plan.machines.length >= 3 && plan.spares === undefined;
     if (isLarge && !hasChosenShape && random.chance(shapedShare)) return leases(random, plan);
     const clients = plan.clients.map((client): ClientPlan => {
@@ -24,7 +24,7 @@ export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false)
     });
     return { ...plan, knobs: { ...plan.knobs, leaderLease: true }, clients };
   }
-  if (lot < 1 - weakShare) return plan;
+  if (sample < 1 - weakShare) return plan;
   return {
     ...plan,
     clients: plan.clients.map((client) => (random.chance(0.7) ? weak(random, client) : client)),

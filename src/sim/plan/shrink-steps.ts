@@ -1,9 +1,9 @@
 // The shrinker's plan transformations. Each returns a valid plan: references to a removed part are removed
 // with it, and indexes are adjusted. No fault kind is named here, and nothing here runs a plan.
 
-import { checkAtlas } from './fault-atlas.js';
+import { checkCorruptionLimits } from './corruption-limits.js';
 import { endOf, ruleOf } from './fault-rules.js';
-import type { CorePlan, Fault, Way } from './faults.js';
+import type { CorePlan, Fault, Route } from './faults.js';
 import type { Knobs, LeaseholderPlan, Plan, WatcherPlan } from './plan.js';
 import { ordinaryReplication } from './timings.js';
 
@@ -11,17 +11,17 @@ import { ordinaryReplication } from './timings.js';
 export function endingAt(plan: Plan, safetyMs: number): Plan {
   const faults = plan.faults.filter(({ atMs }) => atMs < safetyMs).flatMap((fault) => cutAt(fault, safetyMs));
   const operations = plan.operations.filter(({ atMs }) => atMs < safetyMs);
-  const guests = guestsOf(plan, (all) => all.filter(({ atMs }) => atMs < safetyMs));
-  return { ...plan, safetyMs, faults, operations, ...guests };
+  const extras = mapExtraWorkloads(plan, (all) => all.filter(({ atMs }) => atMs < safetyMs));
+  return { ...plan, safetyMs, faults, operations, ...extras };
 }
 
 /** A workload that runs alongside a client's operations. */
-type Guest = WatcherPlan | LeaseholderPlan;
+type ExtraWorkload = WatcherPlan | LeaseholderPlan;
 
 /** Applies `change` to the plan's watchers and leaseholders, if it has any. */
-function guestsOf(
+function mapExtraWorkloads(
   { watchers, leaseholders }: Plan,
-  change: <G extends Guest>(guests: readonly G[]) => readonly G[],
+  change: <G extends ExtraWorkload>(extras: readonly G[]) => readonly G[],
 ): Pick<Plan, 'watchers' | 'leaseholders'> {
   return {
     ...(watchers === undefined ? {} : { watchers: change(watchers) }),
@@ -47,10 +47,10 @@ export function withoutClient(plan: Plan, client: number): Plan {
   const name = plan.clients[client]?.name ?? '';
   return {
     ...plan,
-    ...guestsOf(plan, (guests) =>
-      guests
-        .filter((guest) => guest.client !== client)
-        .map((guest) => ({ ...guest, client: moved(guest.client, client) })),
+    ...mapExtraWorkloads(plan, (extras) =>
+      extras
+        .filter((extra) => extra.client !== client)
+        .map((extra) => ({ ...extra, client: moved(extra.client, client) })),
     ),
     clients: plan.clients.filter((_, position) => position !== client),
     operations: plan.operations
@@ -78,7 +78,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const core = planned && coreWithout(planned, node);
   if (core !== undefined && 2 * core.nodes.length <= machines.length) return undefined;
   try {
-    checkAtlas(machines.length, faults);
+    checkCorruptionLimits(machines.length, faults);
   } catch {
     return undefined;
   }
@@ -124,21 +124,21 @@ const rareKnobs = [
 ] as const satisfies readonly (keyof Knobs)[];
 
 /** Each step returns the plans that are simpler than the given one in one respect, if any. */
-export const plainer: readonly ((plan: Plan) => Plan[])[] = [
-  plainCore,
-  calmer,
-  plainKnobs,
-  plainMachines,
-  plainWatchers,
+export const simplifications: readonly ((plan: Plan) => Plan[])[] = [
+  simplifyCore,
+  simplifyNetwork,
+  simplifyKnobs,
+  simplifyMachines,
+  simplifyWatchers,
   fewerLeaseholders,
-  plainClients,
-  plainOperations,
+  simplifyClients,
+  simplifyOperations,
   fewerSteps,
-  plainWays,
-  plainTimes,
+  simplifyRoutes,
+  simplifyTimes,
 ];
 
-function calmer(plan: Plan): Plan[] {
+function simplifyNetwork(plan: Plan): Plan[] {
   const { conditions, peerMode } = plan;
   const calm = { ...conditions, loss: 0, duplication: 0, reordering: 0 };
   const isCalm = conditions.loss + conditions.duplication + conditions.reordering === 0;
@@ -149,14 +149,14 @@ function calmer(plan: Plan): Plan[] {
 }
 
 /** Heals every node. */
-function plainCore(plan: Plan): Plan[] {
+function simplifyCore(plan: Plan): Plan[] {
   const { core, ...rest } = plan;
   return core === undefined ? [] : [rest];
 }
 
-function plainKnobs(plan: Plan): Plan[] {
+function simplifyKnobs(plan: Plan): Plan[] {
   const names = Object.keys(ordinaryKnobs) as (keyof Knobs)[];
-  const turned = names.filter((name) => plan.knobs[name] !== ordinaryKnobs[name]);
+  const varied = names.filter((name) => plan.knobs[name] !== ordinaryKnobs[name]);
   const present = new Set(rareKnobs.filter((name) => plan.knobs[name] !== undefined));
   const without = (left: ReadonlySet<string>): Plan => {
     const kept = Object.entries(plan.knobs).filter(([name]) => !left.has(name));
@@ -167,11 +167,11 @@ function plainKnobs(plan: Plan): Plan[] {
     ...(present.size > 1 ? [without(present)] : []),
     ...(present.has('electionTimeoutMsMin') ? [without(new Set(electionKnobs))] : []),
     ...[...present].filter((name) => !electionKnobs.includes(name)).map((name) => without(new Set([name]))),
-    ...turned.map((name) => ({ ...plan, knobs: { ...plan.knobs, [name]: ordinaryKnobs[name] } })),
+    ...varied.map((name) => ({ ...plan, knobs: { ...plan.knobs, [name]: ordinaryKnobs[name] } })),
   ];
 }
 
-function plainMachines(plan: Plan): Plan[] {
+function simplifyMachines(plan: Plan): Plan[] {
   const plain = { clockRate: 1, eventCostUs: 0, clockReadCostUs: 0, startAtMs: 0 };
   return plan.machines.flatMap((machine, node) => {
     const isPlain = Object.entries(plain).every(([field, value]) =>
@@ -187,7 +187,7 @@ function fewerLeaseholders(plan: Plan): Plan[] {
 }
 
 /** Removes a watcher, or makes it read immediately and never restart. */
-function plainWatchers(plan: Plan): Plan[] {
+function simplifyWatchers(plan: Plan): Plan[] {
   const { watchers = [] } = plan;
   const fewer = watchers.map((_, at) => ({ ...plan, watchers: watchers.toSpliced(at, 1) }));
   const plain = watchers.flatMap((watcher, at) => {
@@ -198,12 +198,12 @@ function plainWatchers(plan: Plan): Plan[] {
 }
 
 /** Reduces a client's concurrency to 1, or makes it anonymous. */
-function plainClients(plan: Plan): Plan[] {
+function simplifyClients(plan: Plan): Plan[] {
   return plan.clients.flatMap((client, position) => {
-    const { user, ...nameless } = client;
+    const { user, ...anonymous } = client;
     const plain = [
       ...(client.concurrency === 1 ? [] : [{ ...client, concurrency: 1 }]),
-      ...(user === undefined ? [] : [nameless]),
+      ...(user === undefined ? [] : [anonymous]),
     ];
     return plain.map((one) => ({ ...plan, clients: plan.clients.with(position, one) }));
   });
@@ -212,7 +212,7 @@ function plainClients(plan: Plan): Plan[] {
 /** The largest value size that needs no shrinking. */
 const ordinaryValueBytes = 16;
 
-function plainOperations(plan: Plan): Plan[] {
+function simplifyOperations(plan: Plan): Plan[] {
   return plan.operations.flatMap((operation, i) => {
     const { condition, valueBytes, readsFirst } = operation;
     const isPlain = condition === 'any' && valueBytes <= ordinaryValueBytes && readsFirst !== true;
@@ -237,11 +237,11 @@ function fewerSteps(plan: Plan): Plan[] {
   });
 }
 
-function plainWays(plan: Plan): Plan[] {
-  return eachFault(plan, fewerWays);
+function simplifyRoutes(plan: Plan): Plan[] {
+  return eachFault(plan, fewerRoutes);
 }
 
-function plainTimes(plan: Plan): Plan[] {
+function simplifyTimes(plan: Plan): Plan[] {
   return eachFault(plan, shorter);
 }
 
@@ -252,11 +252,11 @@ function eachFault(plan: Plan, plainerOf: (fault: Fault) => Fault[]): Plan[] {
 }
 
 /** Faults with more routes than this are not shrunk route by route. */
-const waysTriedMax = 12;
+const routesTriedMax = 12;
 
-function fewerWays(fault: Fault): Fault[] {
-  const ways = waysOf(fault);
-  if (ways === undefined || ways.length < 2 || ways.length > waysTriedMax) return [];
+function fewerRoutes(fault: Fault): Fault[] {
+  const ways = routesOf(fault);
+  if (ways === undefined || ways.length < 2 || ways.length > routesTriedMax) return [];
   return ways.map((_, i) => ({ ...fault, ways: ways.toSpliced(i, 1) }) as Fault);
 }
 
@@ -282,9 +282,9 @@ function shorter(fault: Fault): Fault[] {
 /** Removes the routes from and to a host, and drops faults that have none left. */
 function withoutHost(faults: readonly Fault[], host: string): Fault[] {
   return faults.flatMap((fault) => {
-    const ways = waysOf(fault);
+    const ways = routesOf(fault);
     if (ways === undefined) return [fault];
-    const kept = ways.filter((way) => !way.includes(host));
+    const kept = ways.filter((route) => !route.includes(host));
     if (kept.length === ways.length) return [fault];
     return kept.length === 0 ? [] : [{ ...fault, ways: kept } as Fault];
   });
@@ -303,7 +303,7 @@ function withoutPosition(
   });
 }
 
-function waysOf(fault: Fault): readonly Way[] | undefined {
+function routesOf(fault: Fault): readonly Route[] | undefined {
   return 'ways' in fault ? fault.ways : undefined;
 }
 

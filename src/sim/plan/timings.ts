@@ -29,12 +29,12 @@ export const quickTiming: Timing = timing(50, 150, 300);
  * heartbeat interval as `validateRaftConfig` allows, but never below the run's message and sync latency,
  * where no stable leader is guaranteed.
  */
-export function drawTiming(random: Prng, isQuick: boolean): Partial<Timing> {
-  const lot = random.fraction();
-  if (lot < 0.5) return briskTiming;
-  if (lot < 0.7) return {};
-  if (lot < 0.8) return timing(100, 300, 400);
-  return isQuick && lot < 0.9 ? timing(20, 60, 120) : quickTiming;
+export function pickTiming(random: Prng, isQuick: boolean): Partial<Timing> {
+  const sample = random.fraction();
+  if (sample < 0.5) return briskTiming;
+  if (sample < 0.7) return {};
+  if (sample < 0.8) return timing(100, 300, 400);
+  return isQuick && sample < 0.9 ? timing(20, 60, 120) : quickTiming;
 }
 
 /**

@@ -3,7 +3,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';
-import { theFollowers, theLeader, type Way } from './faults.js';
+import { followersPlaceholder, leaderPlaceholder, type Route } from './faults.js';
 
 /** The host names from which a partition is built. */
 export interface Hosts {
@@ -12,26 +12,26 @@ export interface Hosts {
 }
 
 /** Splits the hosts into two random sides that cannot reach each other. */
-export function split(random: Prng, hosts: readonly string[]): Way[] {
+export function split(random: Prng, hosts: readonly string[]): Route[] {
   const left = hosts.filter(() => random.chance(0.5));
   const right = hosts.filter((name) => !left.includes(name));
-  return left.flatMap((a) => right.flatMap((b) => bothWays(a, b)));
+  return left.flatMap((a) => right.flatMap((b) => bothDirections(a, b)));
 }
 
 /** Like `split`, but the size of the smaller side is uniformly distributed. */
-export function splitBySize(random: Prng, hosts: readonly string[]): Way[] {
+export function splitBySize(random: Prng, hosts: readonly string[]): Route[] {
   const shuffled = shuffle(random, hosts);
   const size = random.integer(1, Math.max(1, Math.floor(hosts.length / 2)));
-  return shuffled.slice(0, size).flatMap((a) => shuffled.slice(size).flatMap((b) => bothWays(a, b)));
+  return shuffled.slice(0, size).flatMap((a) => shuffled.slice(size).flatMap((b) => bothDirections(a, b)));
 }
 
 /** Isolates one node from the other nodes. Clients still reach it. */
-export function isolate(lonely: string, nodes: readonly string[]): Way[] {
-  return nodes.filter((name) => name !== lonely).flatMap((name) => bothWays(lonely, name));
+export function isolate(lonely: string, nodes: readonly string[]): Route[] {
+  return nodes.filter((name) => name !== lonely).flatMap((name) => bothDirections(lonely, name));
 }
 
 /** One node cannot receive from some others, or cannot send to them. */
-export function oneWay(random: Prng, nodes: readonly string[]): Way[] {
+export function oneWay(random: Prng, nodes: readonly string[]): Route[] {
   const node = random.pick(nodes);
   const others = nodes.filter((name) => name !== node && random.chance(0.8));
   const outward = random.chance(0.5);
@@ -39,44 +39,50 @@ export function oneWay(random: Prng, nodes: readonly string[]): Way[] {
 }
 
 /** Cuts each route independently at random. */
-export function patchwork(random: Prng, nodes: readonly string[]): Way[] {
-  return nodes.flatMap((a) => nodes.filter((b) => a !== b && random.chance(0.25)).map((b): Way => [a, b]));
+export function patchwork(random: Prng, nodes: readonly string[]): Route[] {
+  return nodes.flatMap((a) => nodes.filter((b) => a !== b && random.chance(0.25)).map((b): Route => [a, b]));
 }
 
 /**
  * Isolates the leader, or with five or more nodes the leader and one follower. Each client reaches one side
  * or both.
  */
-export function leaderAlone(random: Prng, hosts: Hosts): Way[] {
+export function leaderAlone(random: Prng, hosts: Hosts): Route[] {
   const { nodes, clients } = hosts;
   if (nodes.length > 4 && random.chance(0.7)) return leaderWithOne(random, hosts);
   const sides = clients.map((name) => ({ name, side: random.pick(['leader', 'followers', 'both']) }));
   const outward = random.chance(0.2);
   return [
-    ...nodes.flatMap((name): Way[] => (outward ? [[theLeader.name, name]] : bothWays(theLeader.name, name))),
-    ...sides.flatMap(({ name, side }) => (side === 'followers' ? bothWays(theLeader.name, name) : [])),
-    ...sides.flatMap(({ name, side }) => (side === 'leader' ? bothWays(theFollowers, name) : [])),
+    ...nodes.flatMap((name): Route[] =>
+      outward ? [[leaderPlaceholder.name, name]] : bothDirections(leaderPlaceholder.name, name),
+    ),
+    ...sides.flatMap(({ name, side }) =>
+      side === 'followers' ? bothDirections(leaderPlaceholder.name, name) : [],
+    ),
+    ...sides.flatMap(({ name, side }) =>
+      side === 'leader' ? bothDirections(followersPlaceholder, name) : [],
+    ),
   ];
 }
 
 /** Isolates the leader and one random node, which may be the leader itself. */
-function leaderWithOne(random: Prng, { nodes, clients }: Hosts): Way[] {
+function leaderWithOne(random: Prng, { nodes, clients }: Hosts): Route[] {
   const companion = random.pick(nodes);
   const others = nodes.filter((name) => name !== companion);
   const cutOff = clients.filter(() => random.chance(0.3));
   return [
-    ...waysBetween([theLeader.name], others),
-    ...bothWays(companion, theFollowers),
-    ...waysBetween(cutOff, [theLeader.name, companion]),
+    ...routesBetween([leaderPlaceholder.name], others),
+    ...bothDirections(companion, followersPlaceholder),
+    ...routesBetween(cutOff, [leaderPlaceholder.name, companion]),
   ];
 }
 
 /** Cuts the leader off from clients, but not from its followers. */
-export function leaderWithoutClients(random: Prng, { clients }: Hosts): Way[] {
+export function leaderWithoutClients(random: Prng, { clients }: Hosts): Route[] {
   const cutOff = clients.filter(() => random.chance(0.7));
-  return cutOff.flatMap((name): Way[] => {
-    if (random.chance(0.7)) return bothWays(theLeader.name, name);
-    return random.chance(0.5) ? [[theLeader.name, name]] : [[name, theLeader.name]];
+  return cutOff.flatMap((name): Route[] => {
+    if (random.chance(0.7)) return bothDirections(leaderPlaceholder.name, name);
+    return random.chance(0.5) ? [[leaderPlaceholder.name, name]] : [[name, leaderPlaceholder.name]];
   });
 }
 
@@ -88,7 +94,7 @@ export const topologies: readonly Topology[] = ['star', 'ring', 'chain', 'bridge
  * `star`: each node reaches only the hub. `ring`, `chain`: each reaches only its neighbours. `bridge`: two
  * groups share one node. Positions are random.
  */
-export function topologyWays(random: Prng, topology: Topology, nodes: readonly string[]): Way[] {
+export function topologyRoutes(random: Prng, topology: Topology, nodes: readonly string[]): Route[] {
   const order = shuffle(random, nodes);
   const count = order.length;
   const middle = Math.floor(count / 2);
@@ -108,30 +114,30 @@ export function topologyWays(random: Prng, topology: Topology, nodes: readonly s
     }
   };
   return order.flatMap((from, a) =>
-    order.flatMap((to, b): Way[] => (a === b || isOpen(a, b) ? [] : [[from, to]])),
+    order.flatMap((to, b): Route[] => (a === b || isOpen(a, b) ? [] : [[from, to]])),
   );
 }
 
 /** All routes between two lists of hosts, in both directions. */
-export function waysBetween(left: readonly string[], right: readonly string[]): Way[] {
-  return left.flatMap((a) => right.filter((b) => b !== a).flatMap((b) => bothWays(a, b)));
+export function routesBetween(left: readonly string[], right: readonly string[]): Route[] {
+  return left.flatMap((a) => right.filter((b) => b !== a).flatMap((b) => bothDirections(a, b)));
 }
 
 /**
  * Picks at least one route between nodes. Client routes are sometimes included, and always in a single-node
  * cluster.
  */
-export function someWays(random: Prng, { nodes, clients }: Hosts): Way[] {
+export function someRoutes(random: Prng, { nodes, clients }: Hosts): Route[] {
   const all = [
-    ...nodes.flatMap((a) => nodes.filter((b) => a !== b).map((b): Way => [a, b])),
-    ...(random.chance(0.3) || nodes.length === 1 ? waysBetween(nodes, clients) : []),
+    ...nodes.flatMap((a) => nodes.filter((b) => a !== b).map((b): Route => [a, b])),
+    ...(random.chance(0.3) || nodes.length === 1 ? routesBetween(nodes, clients) : []),
   ];
   const share = random.pick([0.1, 0.3, 1]);
   const chosen = all.filter(() => random.chance(share));
   return chosen.length > 0 ? chosen : all.slice(0, 1);
 }
 
-export function bothWays(a: string, b: string): Way[] {
+export function bothDirections(a: string, b: string): Route[] {
   return [
     [a, b],
     [b, a],

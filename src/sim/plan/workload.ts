@@ -2,7 +2,7 @@
 // requests come before the bootstrap, so they must wait or fail with an accurate error.
 
 import { Prng } from '../../base/prng.js';
-import { theLeader, type Fault } from './faults.js';
+import { leaderPlaceholder, type Fault } from './faults.js';
 import type { StepKind } from '../history/steps.js';
 import type { ClientPlan, Plan, PlannedOperation, PlannedStep } from './plan.js';
 
@@ -39,15 +39,15 @@ export function planOperations(
   const valueBytesMax = random.pick([16, 16, 300, 20_000]);
   // In half of the runs, most requests cluster where a fault starts or ends, because bugs hide in those
   // transitions.
-  const moments = random.chance(0.5) ? drawMoments(random, faults, safetyMs) : [];
+  const hotspots = random.chance(0.5) ? pickHotspots(random, faults, safetyMs) : [];
   const operations: PlannedOperation[] = [];
   for (const client of clients.keys()) {
     let atMs = random.integer(0, 1_000);
     while (atMs < safetyMs) {
       const isRead = random.chance(readShare);
-      const isMoved = moments.length > 0 && random.chance(0.7);
+      const isMoved = hotspots.length > 0 && random.chance(0.7);
       operations.push({
-        atMs: isMoved ? Math.min(safetyMs - 1, random.pick(moments) + random.integer(0, closeMs)) : atMs,
+        atMs: isMoved ? Math.min(safetyMs - 1, random.pick(hotspots) + random.integer(0, closeMs)) : atMs,
         client,
         kind: isRead ? (random.chance(0.25) ? 'range' : 'get') : random.chance(0.2) ? 'delete' : 'put',
         key: random.pick(keys),
@@ -76,7 +76,7 @@ function withTwins(operations: readonly PlannedOperation[]): PlannedOperation[] 
  * The times at which a cut starts or ends, or a crash or pause starts. Also just before corruption, so that
  * the newest writes are not in the store yet.
  */
-function momentsOf(faults: readonly Fault[], safetyMs: number): number[] {
+function faultTimes(faults: readonly Fault[], safetyMs: number): number[] {
   return faults
     .flatMap((fault) => {
       if (fault.kind === 'cut') return [fault.atMs, fault.untilMs];
@@ -87,13 +87,13 @@ function momentsOf(faults: readonly Fault[], safetyMs: number): number[] {
 }
 
 /** Picks the times to cluster requests at. Some runs pick few, so that many requests coincide. */
-function drawMoments(random: Prng, faults: readonly Fault[], safetyMs: number): readonly number[] {
+function pickHotspots(random: Prng, faults: readonly Fault[], safetyMs: number): readonly number[] {
   // Prefer leader isolations: the old leader keeps responding for less than an election timeout.
   const depositions = faults.filter(
-    (fault) => fault.kind === 'cut' && fault.ways.some(([from]) => from === theLeader.name),
+    (fault) => fault.kind === 'cut' && fault.ways.some(([from]) => from === leaderPlaceholder.name),
   );
   const chosen = depositions.length > 0 && random.chance(0.7) ? depositions : faults;
-  const all = momentsOf(chosen, safetyMs);
+  const all = faultTimes(chosen, safetyMs);
   if (all.length === 0) return [];
   return Array.from({ length: random.pick([3, 10, 30]) }, () => random.pick(all));
 }
@@ -139,12 +139,15 @@ export function withTransactions(random: Prng, plan: Plan): Plan {
   const more = operations.flatMap((operation, i) => {
     if (i % every !== 0) return [operation];
     const { atMs } = operation;
-    return [operation, ...clients.map((_, client) => drawTransaction(random, atMs, client, readsFirstShare))];
+    return [
+      operation,
+      ...clients.map((_, client) => generateTransaction(random, atMs, client, readsFirstShare)),
+    ];
   });
   return { ...plan, operations: more };
 }
 
-function drawTransaction(
+function generateTransaction(
   random: Prng,
   atMs: number,
   client: number,

@@ -24,18 +24,18 @@ export interface ConvergenceOptions {
 
 const pollUs = 100_000;
 /** Extra time for everything but elections: detecting a dead link or freed disk space, and reconnecting. */
-const patienceMs = 4_000;
+const graceMs = 4_000;
 /** A leader must exist within this many maximum election timeouts. */
 const leaderTimeouts = 10;
 /** Each client must have read and written within this many maximum election timeouts. */
-const answerTimeouts = 20;
+const responseTimeouts = 20;
 /** After convergence, the term must not change for this many maximum election timeouts. */
 const quietTimeouts = 20;
 
 export class ConvergenceChecker {
   private readonly options: ConvergenceOptions;
   private leaderSeen = false;
-  private probesAnswered = 0;
+  private probesDone = 0;
   private convergedTerm = 0;
   /** When the core first converged. */
   convergedAtUs: number | undefined;
@@ -54,15 +54,15 @@ export class ConvergenceChecker {
   }
 
   /** Whether the core is converged right now. A lease expiry can add an entry after the first convergence. */
-  get isAtRest(): boolean {
-    return this.unrest() === undefined;
+  get isConverged(): boolean {
+    return this.whyNotConverged() === undefined;
   }
 
   /** Call at the end of the run. */
   finish(): void {
     const { violations, clients, machines } = this.options;
     if (this.convergedAtUs === undefined) {
-      const reason = this.unrest() ?? 'requests made after healing did not complete';
+      const reason = this.whyNotConverged() ?? 'requests made after healing did not complete';
       const id = clients.some(({ isIdle }) => !isIdle) ? 'availability' : 'convergence';
       violations.add(id, 'cluster', `no convergence within the healed phase: ${reason}`);
       return;
@@ -88,8 +88,8 @@ export class ConvergenceChecker {
       this.leaderSeen = true;
       for (const [i, client] of clients.entries()) this.probe(client, `probe/${i}`);
     }
-    if (this.probesAnswered < clients.length || clients.some(({ isIdle }) => !isIdle)) return;
-    if (this.unrest() !== undefined) return;
+    if (this.probesDone < clients.length || clients.some(({ isIdle }) => !isIdle)) return;
+    if (this.whyNotConverged() !== undefined) return;
     this.convergedAtUs = scheduler.nowUs;
     this.convergedTerm = this.term();
   }
@@ -97,13 +97,13 @@ export class ConvergenceChecker {
   private checkTimes(): void {
     const { scheduler, violations, clients, beginMs, electionTimeoutMsMax } = this.options;
     const spentMs = scheduler.nowUs / 1000 - beginMs;
-    if (!this.leaderSeen && spentMs > leaderTimeouts * electionTimeoutMsMax + patienceMs) {
-      const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.unrest() ?? ''}`;
+    if (!this.leaderSeen && spentMs > leaderTimeouts * electionTimeoutMsMax + graceMs) {
+      const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? ''}`;
       violations.add('availability', 'cluster', message);
     }
-    if (this.probesAnswered === clients.length) return;
-    if (spentMs <= answerTimeouts * electionTimeoutMsMax + patienceMs) return;
-    const message = `${this.probesAnswered} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.unrest() ?? 'the nodes have converged'}`;
+    if (this.probesDone === clients.length) return;
+    if (spentMs <= responseTimeouts * electionTimeoutMsMax + graceMs) return;
+    const message = `${this.probesDone} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? 'the nodes have converged'}`;
     violations.add('availability', 'cluster', message);
   }
 
@@ -116,7 +116,7 @@ export class ConvergenceChecker {
         client.run({ kind: 'get', key }, (late) => {
           if (late.result?.kind !== 'read' || late.result.records.length !== 1)
             return this.probe(client, key);
-          this.probesAnswered++;
+          this.probesDone++;
         });
       });
     });
@@ -137,7 +137,7 @@ export class ConvergenceChecker {
   }
 
   /** Describes why the core has not converged; `undefined` if it has. */
-  private unrest(): string | undefined {
+  private whyNotConverged(): string | undefined {
     const core = this.options.core();
     const leader = this.leader();
     if (leader === undefined) {

@@ -4,28 +4,28 @@
 import { assertNever } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { Raft } from '../../raft/raft.js';
-import type { ServerFrame } from '../../wire/clients/answers.js';
+import type { ServerFrame } from '../../wire/clients/responses.js';
 import type {
-  Aftermath,
+  PermanentFault,
   Fault,
   FaultOf,
   MachineFault,
   MemberFault,
   NetworkFault,
   Rollback,
-  Way,
+  Route,
 } from '../plan/faults.js';
 import { failNext } from '../world/machine/disk-faults.js';
 import type { Machine } from '../world/machine/machine.js';
-import type { CountName } from './marks.js';
+import type { CountName } from './coverage.js';
 import { hasTwoOthers, MemberFaults } from './member-faults.js';
 import { NetworkFaults } from './network-faults.js';
 import type { Plan } from '../plan/plan.js';
-import { bothWays, waysBetween } from '../plan/topologies.js';
+import { bothDirections, routesBetween } from '../plan/topologies.js';
 import type { Scheduler } from '../world/scheduler.js';
 import type { VirtualNetwork } from '../world/network/network.js';
-import { Stranger } from '../world/stranger/stranger.js';
-import { Thief } from '../world/stranger/thief.js';
+import { Attacker } from '../world/attacker/attacker.js';
+import { SessionHijacker } from '../world/attacker/session-hijacker.js';
 
 /** A client whose process can be stopped for a while. */
 export interface PausableClient {
@@ -39,7 +39,7 @@ export interface PausableClient {
 }
 
 /** The polling interval while a rollback waits for a safe moment. */
-const calmPollMs = 20;
+const rollbackPollMs = 20;
 
 /** A flapping node outside the core comes and goes about once per election timeout. */
 const flapPeriodMs = 900;
@@ -61,11 +61,11 @@ export interface FaultedWorld {
   /** Makes the checkers forget the node's votes and acknowledgements after a rollback. */
   forget(nodeId: string): void;
   /** Records that an operator asked to promote the node, whether or not it has caught up. */
-  letVote(nodeId: string): void;
+  allowPromotion(nodeId: string): void;
   /** Records that committed entries may be lost from now on. */
   loseHistory(): void;
   /** Reports a response received by the hijacker of this client's session. */
-  robbed(client: string, answer: ServerFrame): void;
+  onHijackResponse(client: string, response: ServerFrame): void;
 }
 
 type Drivers = { readonly [K in Fault['kind']]: (fault: FaultOf<K>) => void };
@@ -81,11 +81,11 @@ export class FaultDriver {
   private readonly drivers = this.makeDrivers();
   private healed = false;
   /** Created only in runs that need them. */
-  private stranger: Stranger | undefined;
-  private thief: Thief | undefined;
+  private attacker: Attacker | undefined;
+  private hijacker: SessionHijacker | undefined;
   private members: MemberFaults | undefined;
   /** The permanent fault of each node outside the core, set when the safety phase ends. */
-  readonly leftWrong = new Map<Machine, Aftermath>();
+  readonly permanentFaults = new Map<Machine, PermanentFault>();
 
   constructor(world: FaultedWorld) {
     const { plan, scheduler, network, machines, log } = world;
@@ -96,7 +96,7 @@ export class FaultDriver {
     const leader = (): Machine | undefined => this.leader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
     // The hijacker listens from the start, because a client sends its session id only until it has a slot.
-    if (plan.faults.some(({ kind }) => kind === 'theft')) this.theThief();
+    if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
     for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
     this.at(plan.safetyMs, () => this.heal());
   }
@@ -155,44 +155,44 @@ export class FaultDriver {
         const { name: to, address } = this.machines[node] ?? this.leader() ?? {};
         if (to === undefined || address === undefined || to === name) return;
         this.world.log(`an attacker connects to ${to} as ${name}: ${says}`);
-        this.theStranger().visit(name, to, address, says);
+        this.getAttacker().visit(name, to, address, says);
       },
       impostor: ({ node, untilMs, says }) => {
         const { name, address } = this.machines[node] ?? this.leader() ?? {};
         // During bootstrap, nodes have only addresses to trust.
-        if (name === undefined || address === undefined || !this.isFormed) return;
+        if (name === undefined || address === undefined || !this.isBootstrapped) return;
         this.world.log(`an attacker impersonates ${name} while it is unreachable: ${says}`);
-        this.theStranger().answerFor(name, address, says);
-        this.until(untilMs, () => this.stranger?.stopAnswering(name));
+        this.getAttacker().impersonate(name, address, says);
+        this.until(untilMs, () => this.attacker?.stopImpersonating(name));
       },
       theft: ({ client: position }) => {
         const client = this.world.plan.clients[position];
         // An anonymous client's session has no owner to protect.
         if (client?.user === undefined) return;
         this.world.log(`another user hijacks the session of ${client.name}`);
-        this.theThief().rob(client.name, () => this.leader()?.address ?? '');
+        this.getHijacker().hijack(client.name, () => this.leader()?.address ?? '');
       },
       rollback: (fault) => {
-        this.machines[fault.node]?.keepCopy();
+        this.machines[fault.node]?.saveDiskCopy();
         this.until(fault.backAtMs, () => this.rollBack(fault));
       },
     };
   }
 
-  private get isFormed(): boolean {
+  private get isBootstrapped(): boolean {
     const founders = this.machines.slice(0, this.world.plan.machines.length);
     return founders.every(({ wasMember, isGone }) => wasMember || isGone);
   }
 
-  private theStranger(): Stranger {
-    this.stranger ??= new Stranger(this.world.network, this.world.plan.seed);
-    return this.stranger;
+  private getAttacker(): Attacker {
+    this.attacker ??= new Attacker(this.world.network, this.world.plan.seed);
+    return this.attacker;
   }
 
-  private theThief(): Thief {
-    const { network, plan, robbed } = this.world;
-    this.thief ??= new Thief(network, plan.seed, robbed);
-    return this.thief;
+  private getHijacker(): SessionHijacker {
+    const { network, plan, onHijackResponse } = this.world;
+    this.hijacker ??= new SessionHijacker(network, plan.seed, onHijackResponse);
+    return this.hijacker;
   }
 
   private processDrivers(): Pick<Drivers, ProcessFaultKind> {
@@ -202,7 +202,7 @@ export class FaultDriver {
         // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
         const leaving = this.members?.leaving ?? [];
         const isSafe = this.world.plan.spares === undefined || hasTwoOthers(machine, this.machines, leaving);
-        if (this.isFormed && isSafe) machine.damage(fault);
+        if (this.isBootstrapped && isSafe) machine.corrupt(fault);
       }),
       restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),
       pause: this.onMachine((machine, { atMs, forMs, resume }) => {
@@ -237,7 +237,7 @@ export class FaultDriver {
           machine.disk.spikes = undefined;
         });
       }),
-      stuckDisk: this.onMachine((machine, { forMs }) => this.stickDisk(machine, forMs)),
+      stuckDisk: this.onMachine((machine, { forMs }) => this.stallDisk(machine, forMs)),
       failDisk: this.onMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
       fullDisk: this.onMachine(({ disk }, { untilMs, freeBytes }) => {
         disk.capacityBytes = disk.usedBytes() + freeBytes;
@@ -249,7 +249,7 @@ export class FaultDriver {
   }
 
   /** Stalls all disk and store operations for `forMs`. */
-  private stickDisk({ disk, stores }: Machine, forMs: number): void {
+  private stallDisk({ disk, stores }: Machine, forMs: number): void {
     disk.stuckUntilUs = this.world.scheduler.nowUs + forMs * 1000;
     stores.stuckUntilUs = disk.stuckUntilUs;
   }
@@ -269,15 +269,15 @@ export class FaultDriver {
     return machine?.isGone === true ? undefined : machine;
   }
 
-  /** Rolls the machine back once the cluster no longer depends on what it would forget; see `isCalm`. */
+  /** Rolls the machine back once the cluster no longer depends on what it would forget; see `isSafeToRollBack`. */
   private rollBack(fault: Rollback): void {
     const machine = this.machines[fault.node];
     if (machine === undefined || machine.isGone) return;
     if (fault.atOnce === true) {
-      if (!machine.hasOldPromises) return;
+      if (!machine.isHardStateUnchanged) return;
       this.world.loseHistory();
-    } else if (!this.isCalm(machine)) {
-      this.until(this.scheduler.nowUs / 1000 + calmPollMs, () => this.rollBack(fault));
+    } else if (!this.isSafeToRollBack(machine)) {
+      this.until(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
       return;
     }
     if (machine.rollBack(fault.downMs)) this.world.forget(machine.name);
@@ -288,7 +288,7 @@ export class FaultDriver {
    * the whole log, committed and durable. No forgotten vote can then count, and a majority without the victim
    * holds every forgotten entry.
    */
-  private isCalm(victim: Machine): boolean {
+  private isSafeToRollBack(victim: Machine): boolean {
     const rafts = this.machines.map(({ node, process }) =>
       process?.state === 'running' ? node?.raft : undefined,
     );
@@ -317,42 +317,42 @@ export class FaultDriver {
   private heal(): void {
     this.healed = true;
     this.networkFaults.heal();
-    this.stranger?.leave();
+    this.attacker?.leave();
     for (const client of this.world.clients) client.resume();
     // A cluster that has not bootstrapped needs all its members.
-    const others = this.isFormed ? (this.world.plan.core?.others ?? []) : [];
+    const others = this.isBootstrapped ? (this.world.plan.core?.others ?? []) : [];
     // A client's nearest node may be one that never responds again.
     if (others.length > 0) for (const client of this.world.clients) client.readFromLeader();
     for (const [position, machine] of this.machines.entries()) {
       const state = others.find(({ node }) => node === position)?.state;
       if (state === undefined) machine.heal();
-      else this.leaveWrong(machine, state);
+      else this.applyPermanentFault(machine, state);
     }
     this.world.log(others.length === 0 ? 'all nodes are healed' : 'the core nodes are healed');
   }
 
   /** Applies the permanent fault of a node outside the core. */
-  private leaveWrong(machine: Machine, state: Aftermath): void {
+  private applyPermanentFault(machine: Machine, state: PermanentFault): void {
     const { name } = machine;
-    this.leftWrong.set(machine, state);
+    this.permanentFaults.set(machine, state);
     this.world.log(`${name} stays ${state} permanently`);
     const nodes = this.machines.map((other) => other.name).filter((other) => other !== name);
-    if (state === 'dead') machine.bury();
+    if (state === 'dead') machine.destroy();
     // Restore its CPU: a leader that is alive but too slow for its clients is never deposed.
     machine.slowProcessor(0);
     // A wiped node must stop by itself, which it cannot do while paused.
     if (state === 'sick' && machine.isWiped) machine.resume('messagesFirst');
     if (state === 'dead' || state === 'sick') return;
     machine.heal();
-    const outward = nodes.map((other): Way => [name, other]);
-    const inward = nodes.map((other): Way => [other, name]);
+    const outward = nodes.map((other): Route => [name, other]);
+    const inward = nodes.map((other): Route => [other, name]);
     const clients = this.world.clients.map((client) => client.name);
     switch (state) {
       case 'stuck':
-        this.stickDisk(machine, foreverMs);
+        this.stallDisk(machine, foreverMs);
         return;
       case 'cut':
-        this.world.network.block([...outward, ...inward, ...waysBetween([name], clients)]);
+        this.world.network.block([...outward, ...inward, ...routesBetween([name], clients)]);
         return;
       case 'deaf':
         this.world.network.block(inward);
@@ -361,7 +361,7 @@ export class FaultDriver {
         this.world.network.block(outward);
         return;
       case 'flapping': {
-        const ways = nodes.flatMap((other) => bothWays(name, other));
+        const ways = nodes.flatMap((other) => bothDirections(name, other));
         this.networkFaults.flap(ways, flapPeriodMs, flapShutMs, Infinity);
         return;
       }

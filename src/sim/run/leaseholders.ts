@@ -10,7 +10,7 @@ import type { ScheduledEvent } from '../world/scheduler.js';
 import type { World } from './world.js';
 
 /** How long past its TTL an unrenewed lease may take to expire. */
-const patienceUs = 3_000_000;
+const graceUs = 3_000_000;
 
 export class Leaseholders {
   private readonly world: World;
@@ -20,7 +20,7 @@ export class Leaseholders {
   private readonly appliedUs = new Map<number, number>();
   private newest = 0;
   /** When the nodes converged. */
-  private restUs: number | undefined;
+  private convergedUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
   constructor(world: World, { leaseholders = [], safetyMs }: Plan, clients: readonly StartedClient[]) {
@@ -36,8 +36,8 @@ export class Leaseholders {
   /** Whether all leases have expired or are overdue. Call only once the nodes have converged. */
   get isOver(): boolean {
     if (this.leaseholders.length === 0 || this.world.isHistoryLost) return true;
-    this.restUs ??= this.world.scheduler.nowUs;
-    return this.leasesLeft === 0 || this.world.scheduler.nowUs > this.restUs + this.ttlUsMax + patienceUs;
+    this.convergedUs ??= this.world.scheduler.nowUs;
+    return this.leasesLeft === 0 || this.world.scheduler.nowUs > this.convergedUs + this.ttlUsMax + graceUs;
   }
 
   /** Call after each event. */
@@ -45,11 +45,11 @@ export class Leaseholders {
     if (process === undefined || this.leaseholders.length === 0) return;
     const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
     while (this.newest < revision) this.appliedUs.set(++this.newest, this.world.scheduler.nowUs);
-    for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.look();
+    for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.observe();
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
-  judge(facts: readonly VersionFact[]): void {
+  verify(facts: readonly VersionFact[]): void {
     if (this.leaseholders.length === 0) return;
     const { violations } = this.world;
     if (this.leasesLeft > 0) {

@@ -5,7 +5,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
 import { nodeConfigOf } from '../world/machine/config.js';
-import { isVerdict } from '../world/machine/joining.js';
+import { isFinalRejection } from '../world/machine/joining.js';
 import type { Machine } from '../world/machine/machine.js';
 import { Operator, type OperatedWorld } from './operator.js';
 
@@ -17,7 +17,7 @@ const noticeMs = 500;
 export interface MemberFaultsWorld extends OperatedWorld {
   log(what: string): void;
   /** Records that an operator asked to promote the node, whether or not it has caught up. */
-  letVote(nodeId: string): void;
+  allowPromotion(nodeId: string): void;
 }
 
 export class MemberFaults {
@@ -55,7 +55,7 @@ export class MemberFaults {
         this.join(fault, machine);
         return;
       case 'changeMember':
-        this.ask(fault, machine);
+        this.requestChange(fault, machine);
         return;
       case 'loss':
         if (this.mayLose(machine)) this.lose(machine);
@@ -79,33 +79,35 @@ export class MemberFaults {
 
   private lose(machine: Machine): void {
     const { scheduler, plan } = this.world;
-    machine.bury();
+    machine.destroy();
     const { electionTimeoutMsMax } = nodeConfigOf(plan.knobs).raft;
     this.unnoticedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + noticeMs) * 1000;
   }
 
-  private ask(fault: MemberRequest, machine: Machine): void {
+  private requestChange(fault: MemberRequest, machine: Machine): void {
     const { machines, scheduler, log } = this.world;
     if (scheduler.nowUs < this.unnoticedUntilUs) {
-      scheduler.scheduleAt(this.unnoticedUntilUs, 'fault', undefined, () => this.ask(fault, machine));
+      scheduler.scheduleAt(this.unnoticedUntilUs, 'fault', undefined, () =>
+        this.requestChange(fault, machine),
+      );
       return;
     }
     const { change, by } = fault;
     const { nodeId } = machine;
     if (change === 'remove' && !this.mayRemove(machine)) return;
-    const heir = by === undefined ? undefined : machines[by]?.nodeId;
+    const replacement = by === undefined ? undefined : machines[by]?.nodeId;
     const address = change === 'move' ? this.newAddress(machine) : undefined;
-    const words = [change, nodeId, heir, address].filter((word) => word !== undefined).join(' ');
-    log(`the operator requests: ${words}`);
+    const description = [change, nodeId, replacement, address].filter((word) => word !== undefined).join(' ');
+    log(`the operator requests: ${description}`);
     this.undecided++;
     this.awaited++;
     if (change === 'remove') this.removals.push(nodeId);
-    if (change === 'promote' || change === 'replace') this.world.letVote(heir ?? nodeId);
-    this.operator.ask({ change, nodeId, by: heir, address }, requestTimeoutMs, (error) => {
-      log(`${words}: ${error?.message ?? 'done'}`);
+    if (change === 'promote' || change === 'replace') this.world.allowPromotion(replacement ?? nodeId);
+    this.operator.requestChange({ change, nodeId, by: replacement, address }, requestTimeoutMs, (error) => {
+      log(`${description}: ${error?.message ?? 'done'}`);
       this.awaited--;
       // A request that timed out may still take effect, without any notification.
-      const isDecided = error === undefined || isVerdict(error);
+      const isDecided = error === undefined || isFinalRejection(error);
       if (isDecided) this.undecided--;
       if (isDecided && change === 'remove') this.removals.splice(this.removals.indexOf(nodeId), 1);
       const isKnown = error === undefined && this.undecided === 0 && machine.address === address;
@@ -139,14 +141,14 @@ export class MemberFaults {
     const [first] = rafts;
     if (first === undefined || !rafts.some(({ nodeId }) => nodeId === lost.nodeId)) return false;
     const { voters } = first.configuration;
-    const isCalm = rafts.every(({ configuration, configurationIndex, commitIndex }) => {
+    const isStable = rafts.every(({ configuration, configurationIndex, commitIndex }) => {
       const isSettled = configuration.outgoingVoters === undefined && configuration.learners.length === 0;
       return (
         isSettled && configurationIndex === first.configurationIndex && configurationIndex <= commitIndex
       );
     });
     const left = machines.filter(({ nodeId, isGone }) => voters.includes(nodeId) && !isGone);
-    return isCalm && 2 * left.filter((machine) => machine !== lost).length > voters.length;
+    return isStable && 2 * left.filter((machine) => machine !== lost).length > voters.length;
   }
 }
 

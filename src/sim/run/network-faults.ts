@@ -3,12 +3,12 @@
 // connections.
 
 import { assertNever } from '../../base/assert.js';
-import { theFollowers, theLeader, type NetworkFault, type Way } from '../plan/faults.js';
+import { followersPlaceholder, leaderPlaceholder, type NetworkFault, type Route } from '../plan/faults.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { Scheduler } from '../world/scheduler.js';
 import type { Connection } from '../world/network/connection.js';
 import type { VirtualNetwork } from '../world/network/network.js';
-import type { Conditions } from '../world/network/ways.js';
+import type { Conditions } from '../world/network/routes.js';
 
 type ConditionsFault = Extract<NetworkFault, { readonly kind: 'conditions' }>;
 
@@ -27,7 +27,7 @@ export class NetworkFaults {
   private readonly options: NetworkFaultsOptions;
   private readonly conditions = new Set<ConditionsFault>();
   /** A function that ends each active fault. */
-  private readonly endings = new Set<() => void>();
+  private readonly activeFaults = new Set<() => void>();
   private healed = false;
 
   constructor(options: NetworkFaultsOptions) {
@@ -65,11 +65,11 @@ export class NetworkFaults {
         network.reset(ways);
         return;
       case 'wrongTerm':
-        network.spoilTerm(ways, fault.bit);
+        network.flipTermBit(ways, fault.bit);
         return;
       case 'throttle':
-        network.narrow(ways, fault);
-        this.endAt(fault.untilMs, `unthrottled: ${textOf(ways)}`, () => network.narrow(ways, undefined));
+        network.throttle(ways, fault);
+        this.endAt(fault.untilMs, `unthrottled: ${textOf(ways)}`, () => network.throttle(ways, undefined));
         return;
       default:
         assertNever(fault);
@@ -79,19 +79,19 @@ export class NetworkFaults {
   /**
    * Alternately cuts and restores the routes, starting with a cut, until `untilMs` (which may be `Infinity`).
    */
-  flap(ways: readonly Way[], periodMs: number, shutMs: number, untilMs: number): void {
+  flap(ways: readonly Route[], periodMs: number, shutMs: number, untilMs: number): void {
     const { network, scheduler } = this.options;
     let isShut = false;
     let isOver = false;
-    const turn = (): void => {
+    const toggle = (): void => {
       if (isOver) return;
       isShut = !isShut;
       if (isShut) network.block(ways);
       else network.unblock(ways);
       const forMs = isShut ? shutMs : periodMs - shutMs;
-      scheduler.schedule(Math.max(1, forMs) * 1000, 'fault', undefined, turn);
+      scheduler.schedule(Math.max(1, forMs) * 1000, 'fault', undefined, toggle);
     };
-    turn();
+    toggle();
     if (untilMs === Infinity) return;
     this.endAt(untilMs, `no longer flaps: ${textOf(ways)}`, () => {
       isOver = true;
@@ -102,19 +102,19 @@ export class NetworkFaults {
   /** Ends all faults, and also the plan's baseline message loss. */
   heal(): void {
     this.healed = true;
-    for (const end of [...this.endings]) end();
+    for (const end of [...this.activeFaults]) end();
     this.conditions.clear();
     this.applyConditions();
   }
 
-  private endAt(untilMs: number, words: string, action: () => void): void {
+  private endAt(untilMs: number, description: string, action: () => void): void {
     const { scheduler, log } = this.options;
     const end = (): void => {
-      if (!this.endings.delete(end)) return;
-      log(words);
+      if (!this.activeFaults.delete(end)) return;
+      log(description);
       action();
     };
-    this.endings.add(end);
+    this.activeFaults.add(end);
     scheduler.scheduleAt(Math.max(untilMs * 1000, scheduler.nowUs), 'fault', undefined, end);
   }
 
@@ -135,7 +135,7 @@ export class NetworkFaults {
     const everywhere = [...this.conditions].filter(({ ways }) => ways === undefined);
     Object.assign(network.conditions, this.worstOf(everywhere));
     // Rebuild the per-route overrides. Routes without one use the global conditions.
-    network.forgetOwnConditions();
+    network.clearConditionOverrides();
     const own = new Map<string, ConditionsFault[]>();
     for (const fault of this.conditions) {
       for (const [from, to] of fault.ways ?? []) {
@@ -143,7 +143,7 @@ export class NetworkFaults {
         const faults = own.get(name) ?? [...everywhere];
         faults.push(fault);
         own.set(name, faults);
-        network.wayOf(from, to).conditions = this.worstOf(faults);
+        network.routeOf(from, to).conditions = this.worstOf(faults);
       }
     }
   }
@@ -163,19 +163,19 @@ export class NetworkFaults {
     };
   }
 
-  private resolve(ways: readonly Way[]): Way[] {
+  private resolve(ways: readonly Route[]): Route[] {
     const leader = this.options.leader()?.name ?? '';
     const namesOf = (host: string): string[] => {
-      if (host === theLeader.name) return [leader];
-      if (host !== theFollowers) return [host];
+      if (host === leaderPlaceholder.name) return [leader];
+      if (host !== followersPlaceholder) return [host];
       return this.options.machines.map(({ name }) => name).filter((name) => name !== leader);
     };
     return ways
-      .flatMap(([from, to]) => namesOf(from).flatMap((a) => namesOf(to).map((b): Way => [a, b])))
+      .flatMap(([from, to]) => namesOf(from).flatMap((a) => namesOf(to).map((b): Route => [a, b])))
       .filter(([from, to]) => from !== to);
   }
 }
 
-function textOf(ways: readonly Way[]): string {
+function textOf(ways: readonly Route[]): string {
   return ways.map(([from, to]) => `${from}>${to}`).join(' ');
 }

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { EngineChangeMember } from '../../client/engine/requests.js';
-import { readFormationRecord } from '../../server/cluster/formation-record.js';
+import { readClusterRecord } from '../../server/cluster/cluster-record.js';
 import { makeToken } from '../../server/members/token.js';
 import type { ClusterSecret } from '../../server/peers/secret.js';
 import type { Plan } from '../plan/plan.js';
@@ -17,7 +17,7 @@ import type { Scheduler } from '../world/scheduler.js';
 const name = 'operator';
 const ordinal = 97;
 /** Long enough for wall clocks that jump by several hours during a run. */
-const tokenLifeMs = 7 * 24 * 3_600_000;
+const tokenTtlMs = 7 * 24 * 3_600_000;
 
 /** The parts of the simulation that the operator uses. */
 export interface OperatedWorld {
@@ -48,13 +48,17 @@ export class Operator {
     if (this.secret === undefined) return undefined;
     const { clock, entropy } = this.client.process;
     const own = { ...clock, wallMs: () => wallStartMs + scheduler.nowUs / 1000 };
-    return makeToken(this.secret, own, entropy, tokenLifeMs);
+    return makeToken(this.secret, own, entropy, tokenTtlMs);
   }
 
   /** Requests a membership change. `done` receives the error, if any. */
-  ask(change: MemberChange, timeoutMs: number, done: (error: KvorumError | undefined) => void): void {
-    this.client.engine.submit({ kind: 'changeMember', ...change }, timeoutMs, (answer) => {
-      done(KvorumError.is(answer) ? answer : undefined);
+  requestChange(
+    change: MemberChange,
+    timeoutMs: number,
+    done: (error: KvorumError | undefined) => void,
+  ): void {
+    this.client.engine.submit({ kind: 'changeMember', ...change }, timeoutMs, (response) => {
+      done(KvorumError.is(response) ? response : undefined);
     });
   }
 
@@ -64,6 +68,6 @@ export class Operator {
     const { scheduler, plan } = this.world;
     const copy = new VirtualDisk(scheduler, plan.seed, host, plan.disk);
     copy.restore(disk.copy());
-    return readFormationRecord(copy.attach(this.client.process))?.secret;
+    return readClusterRecord(copy.attach(this.client.process))?.secret;
   }
 }

@@ -7,9 +7,9 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Violation } from '../checkers/violations.js';
-import { roll32, streamOf } from '../world/dice.js';
+import { roll32, streamOf } from '../world/hash-rng.js';
 import type { Plan } from '../plan/plan.js';
-import { endingAt, plainer, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
+import { endingAt, simplifications, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
 import { runSimulation } from './simulator.js';
 
 /** The progress that `shrinkPlan` reports to `onProgress`. */
@@ -44,10 +44,10 @@ export interface ShrinkResult {
 
 const defaultRunsMax = 5_000;
 /** How many other seeds a passing candidate is retried with. */
-const otherDiceMax = 3;
-const diceStream = streamOf('shrink');
+const otherSeedsMax = 3;
+const seedStream = streamOf('shrink');
 /** Other seeds are tried only for candidates that keep at most this share of the items. */
-const worthMuch = 0.8;
+const reseedShareMax = 0.8;
 /** The first rounds remove chunks of at least 1/`coarseParts` of the items. */
 const coarseParts = 8;
 
@@ -106,12 +106,12 @@ class Shrinker {
       previous = this.best;
       this.cutEnd();
       this.dropClients();
-      this.thinOperations(parts);
-      this.thinFaults(parts);
+      this.removeOperations(parts);
+      this.removeFaults(parts);
       this.dropMachines();
     }
     this.cutEnd();
-    this.makePlain();
+    this.simplify();
     return { plan: this.best, violation: this.violation, runs: this.runs };
   }
 
@@ -119,11 +119,11 @@ class Shrinker {
     return this.runs >= (this.options.runsMax ?? defaultRunsMax) || (this.options.isOver?.() ?? false);
   }
 
-  /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherDice` others. */
-  private try(candidate: Plan, otherDice: number): boolean {
-    for (let i = 0; i <= otherDice; i++) {
+  /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherSeeds` others. */
+  private try(candidate: Plan, otherSeeds: number): boolean {
+    for (let i = 0; i <= otherSeeds; i++) {
       if (this.isOver) return false;
-      const seed = i === 0 ? candidate.seed : roll32(candidate.seed, diceStream, this.runs);
+      const seed = i === 0 ? candidate.seed : roll32(candidate.seed, seedStream, this.runs);
       const plan = { ...candidate, seed };
       this.runs++;
       const violation = this.check(plan);
@@ -153,12 +153,12 @@ class Shrinker {
     }
   }
 
-  private thinFaults(parts: number): void {
+  private removeFaults(parts: number): void {
     this.phase = 'faults';
     for (const kind of new Set(this.best.faults.map((fault) => fault.kind))) {
       this.keepFaults((fault) => fault.kind !== kind);
     }
-    this.thin(
+    this.removeChunks(
       parts,
       ({ faults }) => faults,
       (faults) => ({ ...this.best, faults }),
@@ -167,17 +167,17 @@ class Shrinker {
 
   private keepFaults(isKept: (fault: Plan['faults'][number]) => boolean): void {
     const faults = this.best.faults.filter(isKept);
-    if (faults.length < this.best.faults.length) this.try({ ...this.best, faults }, otherDiceMax);
+    if (faults.length < this.best.faults.length) this.try({ ...this.best, faults }, otherSeedsMax);
   }
 
   private dropClients(): void {
     this.phase = 'clients';
     for (let client = this.best.clients.length - 1; client >= 0; client--) {
-      this.try(withoutClient(this.best, client), otherDiceMax);
+      this.try(withoutClient(this.best, client), otherSeedsMax);
     }
   }
 
-  private thinOperations(parts: number): void {
+  private removeOperations(parts: number): void {
     this.phase = 'operations';
     const { operations } = this.best;
     for (const key of new Set(operations.map((operation) => operation.key))) {
@@ -186,7 +186,7 @@ class Shrinker {
     for (const kind of new Set(operations.map((operation) => operation.kind))) {
       this.keepOperations((operation) => operation.kind !== kind);
     }
-    this.thin(
+    this.removeChunks(
       parts,
       (plan) => plan.operations,
       (kept) => ({ ...this.best, operations: kept }),
@@ -196,7 +196,7 @@ class Shrinker {
   private keepOperations(isKept: (operation: Plan['operations'][number]) => boolean): void {
     const operations = this.best.operations.filter(isKept);
     if (operations.length < this.best.operations.length) {
-      this.try({ ...this.best, operations }, otherDiceMax);
+      this.try({ ...this.best, operations }, otherSeedsMax);
     }
   }
 
@@ -205,12 +205,12 @@ class Shrinker {
     const { machines, spares = [] } = this.best;
     for (let node = machines.length + spares.length - 1; node >= 0; node--) {
       const plan = withoutMachine(this.best, node);
-      if (plan !== undefined) this.try(plan, otherDiceMax);
+      if (plan !== undefined) this.try(plan, otherSeedsMax);
     }
   }
 
   /** Removes chunks of items, large and late ones first, down to 1/`parts` of the list. */
-  private thin<T>(
+  private removeChunks<T>(
     parts: number,
     itemsOf: (plan: Plan) => readonly T[],
     withItems: (items: readonly T[]) => Plan,
@@ -221,23 +221,23 @@ class Shrinker {
       for (let end = itemsOf(this.best).length; end > 0; end -= length) {
         const items = itemsOf(this.best);
         const kept = [...items.slice(0, Math.max(0, end - length)), ...items.slice(end)];
-        const isWorthMuch = kept.length <= items.length * worthMuch;
-        this.try(withItems(kept), isWorthMuch ? otherDiceMax : 0);
+        const isWorthReseeding = kept.length <= items.length * reseedShareMax;
+        this.try(withItems(kept), isWorthReseeding ? otherSeedsMax : 0);
       }
       length = length === 1 ? 0 : Math.ceil(length / 2);
     }
   }
 
   /** Resets unusual values to their defaults, one at a time. */
-  private makePlain(): void {
+  private simplify(): void {
     this.phase = 'values';
-    for (const step of plainer) {
+    for (const step of simplifications) {
       // A rejected candidate stays in the list, while an accepted one disappears from it.
-      let refused = 0;
+      let rejected = 0;
       while (!this.isOver) {
-        const candidate = step(this.best)[refused];
+        const candidate = step(this.best)[rejected];
         if (candidate === undefined) break;
-        if (!this.try(candidate, 0)) refused++;
+        if (!this.try(candidate, 0)) rejected++;
       }
     }
   }

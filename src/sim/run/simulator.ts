@@ -4,24 +4,24 @@
 
 import { kvLimits } from '../../kv/commands.js';
 import { checkReadLevels } from '../checkers/clients/read-levels.js';
-import { checkSecondOpinion } from '../checkers/clients/second-opinion.js';
+import { checkBlackBox } from '../checkers/clients/black-box.js';
 import type { Violation } from '../checkers/violations.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';
-import { checkTransactionsOfRun } from '../checkers/transactions/of-run.js';
-import { checkThief } from '../checkers/clients/thieves.js';
-import { checkHistory } from '../checkers/clients/witness.js';
-import { checkOneHistory } from '../checkers/raft/histories.js';
+import { checkTransactionsOfRun } from '../checkers/transactions/simulated-run.js';
+import { checkHijackResponse } from '../checkers/clients/session-hijack.js';
+import { checkHistory } from '../checkers/clients/replay.js';
+import { checkOneHistory } from '../checkers/raft/divergence.js';
 import { ConvergenceChecker } from './convergence.js';
 import { createClient, type StartedClient } from '../world/client.js';
 import { FaultDriver } from './fault-driver.js';
 import { History } from '../history/history.js';
 import type { Machine } from '../world/machine/machine.js';
-import type { CountName } from './marks.js';
-import { changeToCome, machinesOf } from './members-now.js';
+import type { CountName } from './coverage.js';
+import { pendingChange, machinesOf } from './current-members.js';
 import type { ClientPlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
-import { SteadinessChecker } from './steadiness.js';
-import { judgeStores } from './store-judge.js';
+import { AvailabilityChecker } from './availability.js';
+import { checkStores } from './store-check.js';
 import { nodeConfigOf } from '../world/machine/config.js';
 import { ClientWorkload } from '../workloads/workload.js';
 import { Leaseholders } from './leaseholders.js';
@@ -98,14 +98,14 @@ class Simulation {
       log: (what) => trace.add('world', what),
       count: (mark) => world.count(mark),
       forget: (nodeId) => world.checkers.forget(nodeId),
-      letVote: (nodeId) => world.checkers.members.letVote(nodeId),
+      allowPromotion: (nodeId) => world.checkers.members.allowPromotion(nodeId),
       loseHistory: () => world.loseHistory(),
-      robbed: (client, answer) => {
-        if (checkThief(client, answer, violations)) world.count('session denied to another');
+      onHijackResponse: (client, response) => {
+        if (checkHijackResponse(client, response, violations)) world.count('session denied to another');
       },
     });
     if (plan.steady !== undefined) {
-      new SteadinessChecker({
+      new AvailabilityChecker({
         scheduler,
         violations,
         history: this.history,
@@ -122,16 +122,16 @@ class Simulation {
       beginMs: plan.safetyMs,
       electionTimeoutMsMax: nodeConfigOf(plan.knobs).raft.electionTimeoutMsMax,
       core: () => this.core,
-      changeToCome: () => this.changeToCome(driver),
-      mayLead: (machine) => ['sick', undefined].includes(driver.leftWrong.get(machine)),
+      changeToCome: () => this.pendingMemberChange(driver),
+      mayLead: (machine) => ['sick', undefined].includes(driver.permanentFaults.get(machine)),
     });
   }
 
-  private changeToCome(driver: FaultDriver): string | undefined {
+  private pendingMemberChange(driver: FaultDriver): string | undefined {
     const { plan, world } = this;
     if (plan.spares === undefined) return undefined;
     if (driver.isAskingForMembers) return 'a membership request is pending';
-    return changeToCome(world.machines, world.checkers.members.newest);
+    return pendingChange(world.machines, world.checkers.members.newest);
   }
 
   /** The machines that must converge in the healed phase. */
@@ -145,9 +145,9 @@ class Simulation {
     const { world, convergence } = this;
     const endUs = (this.plan.safetyMs + this.plan.healMs) * 1000;
     const isOver = (): boolean =>
-      convergence.isOver && this.leaseholders.isOver && this.watches.isOver && convergence.isAtRest;
+      convergence.isOver && this.leaseholders.isOver && this.watches.isOver && convergence.isConverged;
     while (!world.violations.any && !isOver() && this.step(endUs));
-    if (!world.violations.any) this.judge();
+    if (!world.violations.any) this.verify();
     for (const violation of world.violations.list) world.trace.violates(violation);
     return this.result();
   }
@@ -170,20 +170,20 @@ class Simulation {
   }
 
   /** Runs the end-of-run checks. */
-  private judge(): void {
+  private verify(): void {
     const { machines, violations, scheduler } = this.world;
     this.convergence.finish();
     if (violations.any) return;
     const holders = machines.map(({ name, node }) => ({ name, raft: node?.raft }));
     checkOneHistory(holders, violations);
-    const facts = judgeStores(this.core, machines, violations);
-    this.judgeAnswers(facts);
+    const facts = checkStores(this.core, machines, violations);
+    this.verifyResponses(facts);
     for (const { name, node } of machines) {
       scheduler.note(`${name} ${node?.stateMachine?.stateHash} ${node?.stateMachine?.contentHash}`);
     }
   }
 
-  private judgeAnswers(facts: VersionFact[]): void {
+  private verifyResponses(facts: VersionFact[]): void {
     const { isHistoryLost, violations } = this.world;
     const { operations } = this.history;
     if (isHistoryLost) {
@@ -193,16 +193,16 @@ class Simulation {
       return;
     }
     checkHistory(operations, facts, violations);
-    const stoodMs = this.plan.faults.map((fault) => (fault.kind === 'freezeClock' ? fault.forMs : 0));
+    const frozenMs = this.plan.faults.map((fault) => (fault.kind === 'freezeClock' ? fault.forMs : 0));
     checkReadLevels(
       operations,
-      stoodMs.reduce((sum, ms) => sum + ms, 0),
+      frozenMs.reduce((sum, ms) => sum + ms, 0),
       violations,
     );
-    checkSecondOpinion(operations, facts, violations);
+    checkBlackBox(operations, facts, violations);
     checkTransactionsOfRun(operations, facts, violations);
-    this.watches.judge(operations, facts);
-    this.leaseholders.judge(facts);
+    this.watches.verify(operations, facts);
+    this.leaseholders.verify(facts);
   }
 
   private startClients(endpoints: readonly string[]): StartedClient[] {

@@ -1,7 +1,7 @@
 // Runs the plan's watches in client processes, observes them after each event, and checks what they delivered
 // at the end. After healing, each watch must soon catch up.
 
-import { roll32, streamOf } from '../world/dice.js';
+import { roll32, streamOf } from '../world/hash-rng.js';
 import { checkWatches } from '../checkers/clients/watches.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';
 import type { OperationRecord } from '../history/history.js';
@@ -15,7 +15,7 @@ import type { World } from './world.js';
 const firstWatcherOrdinal = 200;
 
 /** A watch on a silent or partitioned node moves within 6 s, and the next node may be no better. */
-const patienceUs = 15_000_000;
+const graceUs = 15_000_000;
 
 export class Watches {
   private readonly world: World;
@@ -23,7 +23,7 @@ export class Watches {
   /** The highest compacted revision that any node has applied. */
   private compactedRevision = 0;
   /** When the nodes converged. */
-  private restUs: number | undefined;
+  private convergedUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
   constructor(world: World, plan: Plan, clients: readonly StartedClient[]) {
@@ -57,11 +57,13 @@ export class Watches {
   get isOver(): boolean {
     const { isHistoryLost, scheduler, machines } = this.world;
     if (this.watchers.length === 0 || isHistoryLost) return true;
-    this.restUs ??= scheduler.nowUs;
+    this.convergedUs ??= scheduler.nowUs;
     const newest = Math.max(...machines.map(({ node }) => node?.stateMachine?.revision ?? 0));
     const late = this.watchers.filter((watcher) => !watcher.hasRead(newest));
     if (late.length === 0) return true;
-    return scheduler.nowUs > this.restUs + patienceUs && !late.every((watcher) => this.getsOn(watcher));
+    return (
+      scheduler.nowUs > this.convergedUs + graceUs && !late.every((watcher) => this.isProgressing(watcher))
+    );
   }
 
   /**
@@ -69,8 +71,8 @@ export class Watches {
    * payload per round trip. On a slow network its backlog may outlast the run, so it counts as stuck only
    * when nothing more arrives.
    */
-  private getsOn({ hasLeastWindow, advancedUs }: Watcher): boolean {
-    return hasLeastWindow && this.world.scheduler.nowUs <= advancedUs + patienceUs;
+  private isProgressing({ hasMinimalWindow: hasLeastWindow, advancedUs }: Watcher): boolean {
+    return hasLeastWindow && this.world.scheduler.nowUs <= advancedUs + graceUs;
   }
 
   /** Call after each event. */
@@ -80,17 +82,17 @@ export class Watches {
     if (stateMachine !== undefined) {
       this.compactedRevision = Math.max(this.compactedRevision, stateMachine.compactedRevision);
     }
-    for (const watcher of this.watchers) if (watcher.process === process) watcher.look();
+    for (const watcher of this.watchers) if (watcher.process === process) watcher.observe();
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
-  judge(operations: readonly OperationRecord[], facts: readonly VersionFact[]): void {
+  verify(operations: readonly OperationRecord[], facts: readonly VersionFact[]): void {
     const { violations } = this.world;
     const newest = facts.at(-1)?.revision ?? 0;
     for (const watcher of this.watchers) {
-      if (watcher.hasRead(newest) || this.getsOn(watcher)) continue;
-      const words = `has not received all events through revision ${newest} after healing`;
-      violations.add('watchLiveness', watcher.record.name, words);
+      if (watcher.hasRead(newest) || this.isProgressing(watcher)) continue;
+      const description = `has not received all events through revision ${newest} after healing`;
+      violations.add('watchLiveness', watcher.record.name, description);
     }
     const records = this.watchers.map(({ record }) => record);
     checkWatches(records, operations, facts, violations);

@@ -3,7 +3,7 @@
 // requests.
 
 import type { Identity } from '../../base/env.js';
-import type { Member } from '../../wire/clients/answers.js';
+import type { Member } from '../../wire/clients/responses.js';
 import { decodePeerFrames } from '../../wire/peers/codec.js';
 import { checkInvariants, snapshotOf } from '../../raft/invariants.js';
 import type { Output } from '../../raft/io.js';
@@ -11,13 +11,13 @@ import type { PeerFrame } from '../../wire/peers/frames.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeEvent } from '../../server/events.js';
-import type { StreamTopics } from '../../server/front/streams.js';
+import type { StreamTopics } from '../../server/api/streams.js';
 import { RaftCheckers } from '../checkers/raft/raft-checkers.js';
 import { LeaseChecker } from '../checkers/raft/leases.js';
-import { StrangerChecker } from '../checkers/raft/strangers.js';
+import { AttackerChecker } from '../checkers/raft/attacker.js';
 import { type InvariantId, Violations } from '../checkers/violations.js';
-import { CoverageMarks } from './coverage-marks.js';
-import type { CountName } from './marks.js';
+import { CoverageCounter } from './coverage-counter.js';
+import type { CountName } from './coverage.js';
 import { Machine, type MachineContext } from '../world/machine/machine.js';
 import type { MachinePlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
@@ -25,14 +25,14 @@ import { nodeConfigOf } from '../world/machine/config.js';
 import { type ScheduledEvent, Scheduler } from '../world/scheduler.js';
 import { Trace } from './trace.js';
 import { virtualCluster, VirtualNetwork } from '../world/network/network.js';
-import { strangerName } from '../world/stranger/stranger.js';
+import { attackerName } from '../world/attacker/attacker.js';
 
 /** Ordinals of processes: machines count from 1, clients from here. */
 export const firstClientOrdinal = 100;
 const basePort = 7401;
 
 /** The invariants that assume a single history, and are suspended once committed entries may be lost. */
-const goneWithHistory: readonly InvariantId[] = [
+const singleHistoryInvariants: readonly InvariantId[] = [
   'leaderCompleteness',
   'stateMachineSafety',
   'durableCommit',
@@ -55,8 +55,8 @@ export class World {
   private readonly context: MachineContext;
   /** How often each coverage point was reached. */
   readonly coverage = new Map<CountName, number>();
-  private readonly marks = new CoverageMarks((mark) => this.count(mark));
-  private readonly strangers = new StrangerChecker(this.violations, strangerName, (nodeId) =>
+  private readonly coverageCounter = new CoverageCounter((mark) => this.count(mark));
+  private readonly attackerChecker = new AttackerChecker(this.violations, attackerName, (nodeId) =>
     this.isMember(nodeId),
   );
   /** Set only if leader leases are enabled. */
@@ -85,8 +85,8 @@ export class World {
       );
     }
     this.network.peerTap = (from, to, message) => this.tap(from, to, message);
-    this.network.linkWatch = this.strangers;
-    if (plan.knobs.certificates === true) this.certify(plan);
+    this.network.linkWatch = this.attackerChecker;
+    if (plan.knobs.certificates === true) this.issueCertificates(plan);
     this.members = plan.machines.map(({ name }, i) => ({
       nodeId: name,
       address: `${name}.sim:${basePort + i}`,
@@ -102,7 +102,7 @@ export class World {
       processStarts: ({ nodeId }, formatLevelMax) =>
         this.checkers.formatLevels.starts(nodeId, formatLevelMax),
       highestLevel: () => this.checkers.formatLevels.highestLevel,
-      stateChanged: ({ nodeId }) => this.checkers.committed.changeState(nodeId),
+      stateChanged: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
       isHistoryLost: () => this.isHistoryLost,
       restored: ({ index, term }) => this.checkers.beginAfter(index, term),
       isRemoved: (nodeId) => this.checkers.members.isRemoved(nodeId),
@@ -135,7 +135,7 @@ export class World {
     const members = machines.map(({ name: nodeId, address }) => ({ nodeId, address }));
     this.checkers = this.newCheckers();
     for (const [i, machine] of machines.entries())
-      machine.beginAgain({ members, backup: i === 0 ? backup : undefined });
+      machine.resetAsFounder({ members, backup: i === 0 ? backup : undefined });
   }
 
   private newCheckers(): RaftCheckers {
@@ -148,7 +148,7 @@ export class World {
    * Gives members their certificates. The attacker gets none, or that of a user, another cluster or an
    * unknown node.
    */
-  private certify({ machines, seed }: Plan): void {
+  private issueCertificates({ machines, seed }: Plan): void {
     const { identities } = this.network;
     const cluster = virtualCluster;
     for (const { name } of machines) identities.set(name, { cluster, kind: 'node', name });
@@ -159,8 +159,8 @@ export class World {
       { cluster, kind: 'node', name: 'n98' },
     ];
     const shown = others[seed % (others.length + 1)];
-    if (shown !== undefined) identities.set(strangerName, shown);
-    this.strangers.isCertified = true;
+    if (shown !== undefined) identities.set(attackerName, shown);
+    this.attackerChecker.isCertified = true;
   }
 
   /**
@@ -171,29 +171,29 @@ export class World {
     let event: ScheduledEvent | undefined;
     // Most events send nothing.
     if (this.sentNow.length > 0) this.sentNow = [];
-    this.strangers.eventBegins();
+    this.attackerChecker.eventBegins();
     try {
       event = this.scheduler.step(untilUs);
     } catch (error) {
-      this.escaped(error);
+      this.reportException(error);
       return 'escaped';
     }
     const machine = event?.process === undefined ? undefined : this.machines[event.process.ordinal - 1];
-    if (machine !== undefined) this.look(machine);
+    if (machine !== undefined) this.checkMachine(machine);
     return event;
   }
 
   /** Allows a majority to continue without committed entries from now on. */
   loseHistory(): void {
     this.isHistoryLost = true;
-    this.violations.excuse(goneWithHistory);
+    this.violations.suspend(singleHistoryInvariants);
   }
 
   count(name: CountName): void {
     this.coverage.set(name, (this.coverage.get(name) ?? 0) + 1);
   }
 
-  private look(machine: Machine): void {
+  private checkMachine(machine: Machine): void {
     const { process, node } = machine;
     if (process?.doomed === false && node?.raft !== undefined) {
       this.watchSteps(machine.nodeId, node.raft);
@@ -206,7 +206,7 @@ export class World {
       );
       if (change !== undefined) this.trace.changed(change.now, change.before);
       const member = { name: machine.nodeId, raft: node.raft };
-      if (this.leases?.look(member, node.leaseReads) === true) this.count('read by a lease');
+      if (this.leases?.observe(member, node.leaseReads) === true) this.count('read by a lease');
     }
     for (const message of this.sentNow) this.checkers.sent(message, process?.doomed !== false);
     machine.afterEvent();
@@ -224,36 +224,36 @@ export class World {
       const output = step(input);
       const after = snapshotOf(raft);
       checkInvariants(before, after);
-      this.marks.stepped(raft, before, input, output);
+      this.coverageCounter.stepped(raft, before, input, output);
       before = after;
       this.checkers.stepped(name, input, output, raft);
-      this.strangers.stepped(name, input);
+      this.attackerChecker.stepped(name, input);
       return output;
     };
   }
 
-  private escaped(error: unknown): void {
+  private reportException(error: unknown): void {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     this.violations.add('exception', 'world', text);
   }
 
   private tap(from: string, to: string, bytes: Uint8Array): void {
-    if (from === strangerName) return;
+    if (from === attackerName) return;
     for (const frame of decodePeerFrames(bytes)) {
-      if (to === strangerName) {
-        this.toldStranger(from, frame);
+      if (to === attackerName) {
+        this.sentToAttacker(from, frame);
         continue;
       }
-      if (frame.kind === 'formation') this.strangers.formed(frame);
-      this.marks.sent(from, to, frame);
+      if (frame.kind === 'formation') this.attackerChecker.recordSecrets(frame);
+      this.coverageCounter.sent(from, to, frame);
       if (frame.kind !== 'raft') continue;
       this.sentNow.push(frame.message);
       this.trace.sent(frame.message);
     }
   }
 
-  private toldStranger(from: string, frame: PeerFrame): void {
-    this.strangers.told(from, frame);
+  private sentToAttacker(from: string, frame: PeerFrame): void {
+    this.attackerChecker.sentToAttacker(from, frame);
     if (frame.kind === 'refusal') this.count('stranger refused');
     // Only the dialing side sends a hello without a proof.
     if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from))
@@ -265,12 +265,12 @@ export class World {
   }
 
   private happened(machine: Machine, event: NodeEvent): void {
-    const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.isStateOther;
+    const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.hasAlteredState;
     if (event.kind === 'historiesDiffer' || isStateOther) {
       // Rollbacks normally happen only at safe moments. The exceptions suspend this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
     if (event.kind === 'repairBegins') this.checkers.repairBegins(machine.nodeId);
-    this.marks.happened(event, machine.node?.raft);
+    this.coverageCounter.happened(event, machine.node?.raft);
   }
 }

@@ -15,7 +15,7 @@ function invalid(message: string): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message);
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 80));
   return value !== null && typeof value === 'object' ? 'an object' : String(value);
 }
@@ -23,13 +23,13 @@ function shown(value: unknown): string {
 function integerOf(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  throw invalid(`${name} must be an integer ${min} .. ${max}, not ${shown(value)}`);
+  throw invalid(`${name} must be an integer ${min} .. ${max}, not ${formatValue(value)}`);
 }
 
 /** Rejects non-objects and unknown option names. */
 function fieldsOf(options: unknown, call: string, known: readonly string[]): void {
   if (options === null || typeof options !== 'object') {
-    throw invalid(`${call} takes an object of options, not ${shown(options)}`);
+    throw invalid(`${call} takes an object of options, not ${formatValue(options)}`);
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return;
@@ -60,7 +60,7 @@ export function clientNameOf(options: TestClientOptions, taken: readonly string[
     return `c${number}`;
   }
   if (typeof name !== 'string' || !isNodeId(name)) {
-    throw invalid(`name must be ${nodeIdRule}, not ${shown(name)}`);
+    throw invalid(`name must be ${nodeIdRule}, not ${formatValue(name)}`);
   }
   if (!taken.includes(name)) return name;
   throw invalid(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
@@ -70,7 +70,7 @@ export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
   const machine = machines.find(({ name }) => name === node);
   if (machine !== undefined) return machine;
   const names = machines.map(({ name }) => name).join(', ');
-  if (node !== undefined) throw invalid(`there is no node ${shown(node)}; the nodes are ${names}`);
+  if (node !== undefined) throw invalid(`there is no node ${formatValue(node)}; the nodes are ${names}`);
   throw invalid(
     `undefined is not a node; the nodes are ${names}. If the cluster has no leader yet, wait for one: await c.waitFor(() => c.leader)`,
   );
@@ -78,7 +78,7 @@ export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
 
 function checkHost(host: unknown, hosts: readonly string[]): void {
   if (typeof host === 'string' && hosts.includes(host)) return;
-  throw invalid(`there is no host ${shown(host)}; the nodes and clients are ${hosts.join(', ')}`);
+  throw invalid(`there is no host ${formatValue(host)}; the nodes and clients are ${hosts.join(', ')}`);
 }
 
 /** Requires at least two groups, with no host in more than one. */
@@ -94,29 +94,29 @@ export function checkGroups(groups: readonly (readonly string[])[], hosts: reado
   }
 }
 
-export function checkWay(from: unknown, to: unknown, hosts: readonly string[]): void {
+export function checkRoute(from: unknown, to: unknown, hosts: readonly string[]): void {
   checkHost(from, hosts);
   checkHost(to, hosts);
-  if (from === to) throw invalid(`cannot cut ${shown(from)} off from itself; name two different hosts`);
+  if (from === to) throw invalid(`cannot cut ${formatValue(from)} off from itself; name two different hosts`);
 }
 
 /** Requires an array of backup chunks. */
 export function backupOf(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
   throw invalid(
-    `restore takes an array of backup chunks, not ${shown(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
+    `restore takes an array of backup chunks, not ${formatValue(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
   );
 }
 
 /** Virtual milliseconds. */
 export function durationOf(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
-  throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${shown(ms)}`);
+  throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${formatValue(ms)}`);
 }
 
 export function checkCondition(condition: unknown): void {
   if (typeof condition === 'function') return;
-  throw invalid(`waitFor takes a function that returns the condition, not ${shown(condition)}`);
+  throw invalid(`waitFor takes a function that returns the condition, not ${formatValue(condition)}`);
 }
 
 /** The error for an action that the node's current state does not allow. */

@@ -55,7 +55,7 @@ export function compareReplicas({ machines, violations }: World): void {
 }
 
 /** Builds the error that reports `violations`, which must not be empty. */
-export function brokenError(
+export function violationError(
   violations: readonly Violation[],
   seed: number,
   trace: readonly string[],

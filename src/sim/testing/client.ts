@@ -12,7 +12,7 @@ import type { EngineDone, EngineRequest } from '../../client/engine/requests.js'
 import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
 
 /** What the test cluster provides to its client engines. */
-export interface ClientSurroundings {
+export interface ClientContext {
   readonly time: VirtualTime;
   readonly calls: OpenCalls;
   /** Adds a line to the trace. */
@@ -24,37 +24,37 @@ const decoder = new TextDecoder();
 
 export class AwaitedEngine extends ClientEngine {
   private readonly name: string;
-  private readonly around: ClientSurroundings;
+  private readonly testContext: ClientContext;
 
-  constructor(name: string, around: ClientSurroundings, env: ClientEnv, options: EngineOptions) {
+  constructor(name: string, context: ClientContext, env: ClientEnv, options: EngineOptions) {
     super(env, options);
     this.name = name;
-    this.around = around;
+    this.testContext = context;
   }
 
   protected override beginCall(request: EngineRequest, done: EngineDone): EngineDone {
-    const { time, tell, isDisposed } = this.around;
-    const asked = describeRequest(request);
+    const { time, tell, isDisposed } = this.testContext;
+    const description = describeRequest(request);
     time.begin();
-    tell(this.name, asked);
+    tell(this.name, description);
     return (result) => {
       time.end();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
-      tell(this.name, `  ${asked}: ${KvorumError.is(result) ? result.code : describeAnswer(result)}`);
+      tell(this.name, `  ${description}: ${KvorumError.is(result) ? result.code : describeResponse(result)}`);
       done(isGone ? closedWith(result) : result);
     };
   }
 
   override beginWait(): void {
-    this.around.time.begin();
+    this.testContext.time.begin();
   }
 
   override endWait(): void {
-    this.around.time.end();
+    this.testContext.time.end();
   }
 
   override close(done: () => void): void {
-    const { time, tell } = this.around;
+    const { time, tell } = this.testContext;
     time.begin();
     tell(this.name, 'closes');
     super.close(() => {
@@ -70,7 +70,7 @@ export function clientOver(engine: ClientEngine, timeoutMs: number, calls: OpenC
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
     const method: unknown = Reflect.get(client, name);
     if (name === 'constructor' || typeof method !== 'function') continue;
-    const value = knownCall(method, client, calls);
+    const value = trackedCall(method, client, calls);
     Object.defineProperty(client, name, { value, configurable: true, writable: true });
   }
   return client;
@@ -82,11 +82,11 @@ type Method = (...parameters: unknown[]) => unknown;
  * Wraps a method so that the promise it returns, or the promises of a returned range, are registered with
  * `calls`.
  */
-function knownCall(method: unknown, owner: object, calls: OpenCalls): Method {
+function trackedCall(method: unknown, owner: object, calls: OpenCalls): Method {
   return (...parameters) => {
     const result = calls.make(() => Reflect.apply(method as Method, owner, parameters));
     const isRange = typeof result === 'object' && result !== null && Symbol.asyncIterator in result;
-    return isRange ? knownRange(result, calls) : result;
+    return isRange ? trackedRange(result, calls) : result;
   };
 }
 
@@ -94,12 +94,12 @@ function knownCall(method: unknown, owner: object, calls: OpenCalls): Method {
  * Wraps a range or its iterator so that its methods' promises are registered with `calls`. The methods run on
  * the original object, so their internal promises are not registered.
  */
-function knownRange(range: object, calls: OpenCalls): object {
+function trackedRange(range: object, calls: OpenCalls): object {
   return new Proxy(range, {
     get(target, name) {
       const value: unknown = Reflect.get(target, name, target);
       const isMethod = typeof value === 'function' && name !== 'constructor';
-      return isMethod ? knownCall(value, target, calls) : value;
+      return isMethod ? trackedCall(value, target, calls) : value;
     },
   });
 }
@@ -149,13 +149,13 @@ function describeRequest(request: EngineRequest): string {
   }
 }
 
-function describeAnswer(answer: Exclude<Parameters<EngineDone>[0], KvorumError>): string {
-  switch (answer.kind) {
+function describeResponse(response: Exclude<Parameters<EngineDone>[0], KvorumError>): string {
+  switch (response.kind) {
     case 'written':
-      return `${answer.code} at revision ${answer.revision}`;
+      return `${response.code} at revision ${response.revision}`;
     case 'got': {
-      const found = answer.record === undefined ? 'nothing' : `revision ${answer.record.modRevision}`;
-      return `${found} at revision ${answer.revision}`;
+      const found = response.record === undefined ? 'nothing' : `revision ${response.record.modRevision}`;
+      return `${found} at revision ${response.revision}`;
     }
     case 'page':
     case 'counted':
@@ -164,19 +164,19 @@ function describeAnswer(answer: Exclude<Parameters<EngineDone>[0], KvorumError>)
     case 'members':
     case 'memberChanged':
     case 'joined':
-      return answer.kind;
+      return response.kind;
     case 'leases':
-      return `${answer.leases.length} leases`;
+      return `${response.leases.length} leases`;
     case 'leaseKeys':
-      return `${answer.keys.length} keys`;
+      return `${response.keys.length} keys`;
     case 'changed':
-      return `${answer.changes.length} changes`;
+      return `${response.changes.length} changes`;
     case 'dated':
-      return `revision ${answer.revision}`;
+      return `revision ${response.revision}`;
     case 'transacted':
-      return `transaction done at revision ${answer.revision}`;
+      return `transaction done at revision ${response.revision}`;
     default:
-      return assertNever(answer);
+      return assertNever(response);
   }
 }
 

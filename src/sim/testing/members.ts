@@ -7,7 +7,7 @@ import { membersMax } from '../../server/config/members.js';
 import { Operator } from '../run/operator.js';
 import type { World } from '../run/world.js';
 import type { Machine } from '../world/machine/machine.js';
-import { calmMachine } from './plan.js';
+import { faultFreeMachine } from './plan.js';
 
 /** Lets virtual time pass until the condition holds. */
 export type Wait = (condition: () => boolean) => Promise<unknown>;
@@ -48,13 +48,13 @@ export class Membership {
         `a test cluster can create at most ${machinesMax} nodes in total: start a new cluster`,
       );
     }
-    const token = this.theOperator().makeToken();
-    const machine = world.addMachine(calmMachine(world.machines.length));
+    const token = this.getOperator().makeToken();
+    const machine = world.addMachine(faultFreeMachine(world.machines.length));
     const endpoints = (): string[] => machines.map(({ address }) => address);
     const order = { name: machine.name, isLearner: false, replaces: replaced?.nodeId, endpoints };
     machine.join({ ...order, token: token ?? '' });
     try {
-      await this.wait(() => (replaced === undefined ? hasAll(machine) : this.isIn(machine)));
+      await this.wait(() => (replaced === undefined ? isCaughtUp(machine) : this.isVoter(machine)));
     } catch (error) {
       this.end(machine);
       throw error;
@@ -72,17 +72,17 @@ export class Membership {
     world.restore(machines, backup);
     // An even number of voters would add no fault tolerance.
     const voters = machines.length - ((machines.length + 1) % 2);
-    const isWhole = (): boolean => machines.filter((machine) => this.isIn(machine)).length === voters;
-    await this.wait(() => machines.every(hasAll) && (machines.length === 1 || isWhole()));
+    const isWhole = (): boolean => machines.filter((machine) => this.isVoter(machine)).length === voters;
+    await this.wait(() => machines.every(isCaughtUp) && (machines.length === 1 || isWhole()));
   }
 
   /** Resolves once the node is removed and its machine is destroyed. */
   async remove(machine: Machine): Promise<void> {
-    let answer: { readonly error: KvorumError | undefined } | undefined;
+    let response: { readonly error: KvorumError | undefined } | undefined;
     const change = { change: 'remove', nodeId: machine.nodeId, by: undefined, address: undefined } as const;
-    this.theOperator().ask(change, changeTimeoutMs, (error) => (answer = { error }));
-    await this.wait(() => answer !== undefined);
-    if (answer?.error !== undefined) throw answer.error;
+    this.getOperator().requestChange(change, changeTimeoutMs, (error) => (response = { error }));
+    await this.wait(() => response !== undefined);
+    if (response?.error !== undefined) throw response.error;
     await this.leave(machine);
   }
 
@@ -95,15 +95,15 @@ export class Membership {
 
   private end(machine: Machine): void {
     this.gone.add(machine);
-    machine.bury();
+    machine.destroy();
   }
 
-  private isIn({ nodeId }: Machine): boolean {
+  private isVoter({ nodeId }: Machine): boolean {
     const { newest } = this.world.checkers.members;
     return newest?.members.some((member) => member.nodeId === nodeId && member.role === 'voter') ?? false;
   }
 
-  private theOperator(): Operator {
+  private getOperator(): Operator {
     this.operator ??= new Operator(this.world);
     return this.operator;
   }
@@ -117,7 +117,7 @@ function checkBackup(backup: readonly Uint8Array[]): void {
 }
 
 /** Whether the node knows a leader and has applied its whole log. */
-function hasAll({ node }: Machine): boolean {
+function isCaughtUp({ node }: Machine): boolean {
   const raft = node?.raft;
   return raft?.leaderId !== undefined && raft.commitIndex > 1 && raft.appliedIndex === raft.lastIndex;
 }

@@ -8,7 +8,7 @@ import type { MachinePlan, Plan } from '../plan/plan.js';
 const clockStartMsStep = 100_000;
 
 /** The machine at an index, named `n1`, `n2`, … */
-export function calmMachine(position: number): MachinePlan {
+export function faultFreeMachine(position: number): MachinePlan {
   return {
     name: `n${position + 1}`,
     clockStartMs: clockStartMsStep * (position + 1),
@@ -21,7 +21,7 @@ export function calmMachine(position: number): MachinePlan {
 }
 
 /** `nodes`: 1 .. 7, called n1, n2, … The same seed and size give the same plan. */
-export function calmPlan(seed: number, nodes: number): Plan {
+export function faultFreePlan(seed: number, nodes: number): Plan {
   const { raft, store, sliceMs } = defaultNodeConfig;
   return {
     formatVersion: 1,
@@ -47,7 +47,7 @@ export function calmPlan(seed: number, nodes: number): Plan {
       groupIntervalMs: store.groupIntervalMs,
       sliceMs,
     },
-    machines: Array.from({ length: nodes }, (_, i) => calmMachine(i)),
+    machines: Array.from({ length: nodes }, (_, i) => faultFreeMachine(i)),
     clients: [],
     operations: [],
     families: [],

@@ -9,18 +9,18 @@ import type { Violation } from '../checkers/violations.js';
 import { clientProcess } from '../world/client.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
-import { AwaitedEngine, clientOver, type ClientSurroundings } from './client.js';
-import { brokenError, compareReplicas, viewOf } from './check.js';
+import { AwaitedEngine, clientOver, type ClientContext } from './client.js';
+import { violationError, compareReplicas, viewOf } from './check.js';
 import * as check from './arguments.js';
 import type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
 import { Membership } from './members.js';
-import { calmPlan } from './plan.js';
+import { faultFreePlan } from './plan.js';
 import { disposedError, OpenCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { showFields } from '../../client/printable.js';
 
 /** Bootstrap takes less than a tenth of this. */
-const formingMs = 10_000;
+const bootstrapMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
 
@@ -40,7 +40,7 @@ const pollMs = 10;
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = new TestCluster(check.optionsOf(options));
-  await cluster.waitFor(() => cluster.isReady, { timeoutMs: formingMs });
+  await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapMs });
   return cluster;
 }
 
@@ -81,12 +81,12 @@ export class TestCluster implements AsyncDisposable {
   #disposed: Promise<void> | undefined;
   #isDisposed = false;
   /** Whether a violation has already been reported to the test. */
-  #isTold = false;
+  #isViolationReported = false;
 
   /** @internal Use `testCluster`. */
   constructor({ seed, nodes }: { readonly seed: number; readonly nodes: number }) {
     this.seed = seed;
-    this.#world = new World(calmPlan(seed, nodes), 'words');
+    this.#world = new World(faultFreePlan(seed, nodes), 'words');
     this.#time = new VirtualTime(this.#world, () => this.#failure());
     this.#calls = new OpenCalls();
     this.#members = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
@@ -112,7 +112,7 @@ export class TestCluster implements AsyncDisposable {
    * partitioned leader keeps that belief for an election timeout.
    */
   get leader(): string | undefined {
-    this.#use();
+    this.#assertOpen();
     let [leader, newestTerm]: [string | undefined, number] = [undefined, 0];
     for (const { name, process, node } of this.#world.machines) {
       const raft = node?.raft;
@@ -135,7 +135,7 @@ export class TestCluster implements AsyncDisposable {
    * identifies it in `partition` and `cut`. A cluster has at most 100 clients.
    */
   client(options: TestClientOptions = {}): KvorumClient {
-    this.#use();
+    this.#assertOpen();
     const { scheduler, network } = this.#world;
     const taken = [...this.nodes, ...this.#clients.keys()];
     const name = check.clientNameOf(options, taken, this.#clients.size);
@@ -151,7 +151,7 @@ export class TestCluster implements AsyncDisposable {
       () => engine.handler,
     );
     const endpoints = this.#members.machines.map(({ address }) => address);
-    const engine = new AwaitedEngine(name, this.#surroundings(), env, { endpoints, limits });
+    const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
     const client = clientOver(engine, timeoutMs, this.#calls);
     this.#clients.set(name, client);
@@ -164,9 +164,9 @@ export class TestCluster implements AsyncDisposable {
    * group, and with unlisted hosts, is unaffected. Partitions accumulate until `heal`.
    */
   partition(...groups: readonly (readonly string[])[]): void {
-    this.#use();
+    this.#assertOpen();
     check.checkGroups(groups, this.#hosts());
-    this.#tell(`partition ${groups.map((group) => group.join(' ')).join(' | ')}`);
+    this.#record(`partition ${groups.map((group) => group.join(' ')).join(' | ')}`);
     for (const [i, group] of groups.entries()) {
       const others = groups.filter((_, j) => j !== i).flat();
       for (const from of group) this.#block(others.map((to) => [from, to] as const));
@@ -178,17 +178,17 @@ export class TestCluster implements AsyncDisposable {
    * connections break after a delay of up to three seconds.
    */
   cut(from: string, to: string): void {
-    this.#use();
-    check.checkWay(from, to, this.#hosts());
-    this.#tell(`cut ${from} > ${to}`);
+    this.#assertOpen();
+    check.checkRoute(from, to, this.#hosts());
+    this.#record(`cut ${from} > ${to}`);
     this.#block([[from, to]]);
   }
 
   /** Undoes every `partition` and `cut`. Nodes that are down or paused stay that way. */
   heal(): void {
-    this.#use();
-    this.#tell('heal');
-    const ways = [...this.#cuts].map((way) => way.split('>') as [string, string]);
+    this.#assertOpen();
+    this.#record('heal');
+    const ways = [...this.#cuts].map((route) => route.split('>') as [string, string]);
     this.#cuts.clear();
     this.#world.network.unblock(ways);
   }
@@ -199,7 +199,7 @@ export class TestCluster implements AsyncDisposable {
    */
   crash(node: string | undefined): void {
     const machine = this.#machineThatRuns(node, 'crash');
-    this.#tell(`crash ${machine.name}`);
+    this.#record(`crash ${machine.name}`);
     this.#takeDown(machine, 'power');
   }
 
@@ -209,7 +209,7 @@ export class TestCluster implements AsyncDisposable {
    */
   kill(node: string | undefined): void {
     const machine = this.#machineThatRuns(node, 'kill');
-    this.#tell(`kill ${machine.name}`);
+    this.#record(`kill ${machine.name}`);
     this.#takeDown(machine, 'kill');
   }
 
@@ -219,7 +219,7 @@ export class TestCluster implements AsyncDisposable {
     if (machine.isUp) {
       throw check.wrongState(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
     }
-    this.#tell(`restart ${machine.name}`);
+    this.#record(`restart ${machine.name}`);
     machine.start();
   }
 
@@ -230,7 +230,7 @@ export class TestCluster implements AsyncDisposable {
   pause(host: string | undefined): void {
     const { name, state, pause } = this.#pausable(host, 'pause');
     if (state === 'paused') throw check.wrongState(name, state, 'pause', 'resume it first');
-    this.#tell(`pause ${name}`);
+    this.#record(`pause ${name}`);
     pause();
   }
 
@@ -239,7 +239,7 @@ export class TestCluster implements AsyncDisposable {
     const { name, state, resume } = this.#pausable(host, 'resume');
     if (state !== 'paused')
       throw check.wrongState(name, state, 'resume', 'only a paused host can be resumed');
-    this.#tell(`resume ${name}`);
+    this.#record(`resume ${name}`);
     resume();
   }
 
@@ -305,7 +305,7 @@ export class TestCluster implements AsyncDisposable {
    */
   advance(ms: number): Promise<void> {
     return this.#calls.make(async () => {
-      this.#use();
+      this.#assertOpen();
       await this.#time.wait(this.#microsecondsFrom(check.durationOf(ms)));
     });
   }
@@ -362,15 +362,15 @@ export class TestCluster implements AsyncDisposable {
 
   #change<T>(what: string, make: () => Promise<T>): Promise<T> {
     return this.#calls.make(async () => {
-      this.#use();
-      this.#tell(what);
+      this.#assertOpen();
+      this.#record(what);
       return make();
     });
   }
 
   async #dispose(): Promise<void> {
     this.#isDisposed = true;
-    this.#tell('dispose');
+    this.#record('dispose');
     compareReplicas(this.#world);
     this.#calls.silence();
     // A paused client would never finish closing.
@@ -379,31 +379,31 @@ export class TestCluster implements AsyncDisposable {
     this.#time.abandon(disposedError());
     await Promise.all(closing);
     for (const machine of this.#world.machines) this.#takeDown(machine, 'kill');
-    if (this.#isTold) return;
+    if (this.#isViolationReported) return;
     const error = this.#failure();
     if (error !== undefined) throw error;
   }
 
   async #waitFor<T>(condition: () => T | Promise<T>, { timeoutMs }: WaitOptions): Promise<Exclude<T, Falsy>> {
-    this.#use();
+    this.#assertOpen();
     check.checkCondition(condition);
-    const patienceMs = timeoutOf(timeoutMs, defaultCallTimeoutMs);
-    const untilUs = this.#microsecondsFrom(patienceMs);
+    const limitMs = timeoutOf(timeoutMs, defaultCallTimeoutMs);
+    const untilUs = this.#microsecondsFrom(limitMs);
     for (;;) {
-      let answer = condition();
-      const isAsynchronous = answer instanceof Promise;
-      const value = await this.#time.waitOutside(answer);
+      let result = condition();
+      const isAsynchronous = result instanceof Promise;
+      const value = await this.#time.waitOutside(result);
       if (isTruthy(value)) return value;
-      if (this.#world.scheduler.nowUs >= untilUs) throw this.#notHeld(patienceMs);
+      if (this.#world.scheduler.nowUs >= untilUs) throw this.#waitTimeoutError(limitMs);
       if (isAsynchronous) {
         await this.#time.wait(Math.min(this.#microsecondsFrom(pollMs), untilUs));
         continue;
       }
       await this.#time.wait(untilUs, () => {
-        answer = condition();
-        return Boolean(answer);
+        result = condition();
+        return Boolean(result);
       });
-      const seen = await this.#time.waitOutside(answer);
+      const seen = await this.#time.waitOutside(result);
       if (isTruthy(seen)) return seen;
     }
   }
@@ -413,22 +413,22 @@ export class TestCluster implements AsyncDisposable {
     return this.#world.scheduler.nowUs + Math.round(ms * 1000);
   }
 
-  #notHeld(patienceMs: number): KvorumError {
+  #waitTimeoutError(limitMs: number): KvorumError {
     const states = this.nodes.map((node) => {
       const { state, role } = this.status(node);
       return `${node} ${state === 'running' ? (role ?? 'forming') : state}`;
     });
     return new KvorumError(
       'TIMEOUT',
-      `the condition did not hold within ${patienceMs} ms of virtual time; ${states.join(', ')}`,
+      `the condition did not hold within ${limitMs} ms of virtual time; ${states.join(', ')}`,
     );
   }
 
-  #use(): void {
+  #assertOpen(): void {
     if (this.#isDisposed) throw disposedError();
   }
 
-  #surroundings(): ClientSurroundings {
+  #clientContext(): ClientContext {
     return {
       time: this.#time,
       calls: this.#calls,
@@ -440,12 +440,12 @@ export class TestCluster implements AsyncDisposable {
   #failure(): KvorumError | undefined {
     const violations: readonly Violation[] = this.#world.violations.list;
     if (violations.length === 0) return undefined;
-    this.#isTold = true;
-    return brokenError(violations, this.seed, this.#world.trace.text);
+    this.#isViolationReported = true;
+    return violationError(violations, this.seed, this.#world.trace.text);
   }
 
   /** Records a test action in the trace and in the run hash. */
-  #tell(what: string): void {
+  #record(what: string): void {
     this.#world.trace.add('test', what);
     this.#world.scheduler.note(what);
   }
@@ -455,7 +455,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #machine(node: string | undefined): Machine {
-    this.#use();
+    this.#assertOpen();
     return check.nodeOf(node, this.#members.machines);
   }
 
@@ -467,7 +467,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #pausable(host: string | undefined, action: string): Pausable {
-    this.#use();
+    this.#assertOpen();
     const process = host === undefined ? undefined : this.#processes.get(host);
     if (host !== undefined && process !== undefined) {
       const { state } = process;

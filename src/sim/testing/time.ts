@@ -29,15 +29,15 @@ export class VirtualTime {
   /** The number of pending calls, including waiters. */
   private awaited = 0;
   /** The number of completed calls. */
-  private answers = 0;
+  private completions = 0;
   private waiters: Waiter[] = [];
   /** The reject functions of pending `waitOutside` calls. */
-  private readonly outsiders = new Set<(error: Error) => void>();
+  private readonly externalWaits = new Set<(error: Error) => void>();
   /** Once set, every wait fails with this error. */
   private abandonedWith: Error | undefined;
   /** Whether a slice is scheduled or running. */
-  private isTurning = false;
-  private isStill = false;
+  private isRunning = false;
+  private isStopped = false;
 
   /** `failure` returns the error for an invariant violation, if any. Waits reject with it. */
   constructor(world: World, failure: () => Error | undefined) {
@@ -48,15 +48,15 @@ export class VirtualTime {
   /** Registers a pending call. Time advances until every `begin` has had its `end`. */
   begin(): void {
     this.awaited++;
-    if (this.isTurning) return;
-    this.isTurning = true;
+    if (this.isRunning) return;
+    this.isRunning = true;
     runSoon(() => this.slice());
   }
 
   /** Completes a pending call. */
   end(): void {
     this.awaited--;
-    this.answers++;
+    this.completions++;
   }
 
   /**
@@ -77,28 +77,28 @@ export class VirtualTime {
   }
 
   /**
-   * Awaits `answer`, or rejects with CLOSED. It does not advance virtual time: the promise may depend on real
+   * Awaits `value`, or rejects with CLOSED. It does not advance virtual time: the promise may depend on real
    * work, and the time that passed would then depend on the machine's speed.
    */
-  async waitOutside<T>(answer: T): Promise<Awaited<T>> {
+  async waitOutside<T>(value: T): Promise<Awaited<T>> {
     const { promise: end, reject } = rejectable();
-    if (this.abandonedWith === undefined) this.outsiders.add(reject);
+    if (this.abandonedWith === undefined) this.externalWaits.add(reject);
     else reject(this.abandonedWith);
     try {
       // An already settled value wins the race.
-      return await Promise.race([answer, end]);
+      return await Promise.race([value, end]);
     } finally {
-      this.outsiders.delete(reject);
+      this.externalWaits.delete(reject);
     }
   }
 
   /** Awaits real `work` with virtual time stopped, even if other calls are pending. */
   async standStill<T>(work: Promise<T>): Promise<T> {
-    this.isStill = true;
+    this.isStopped = true;
     try {
       return await work;
     } finally {
-      this.isStill = false;
+      this.isStopped = false;
     }
   }
 
@@ -106,14 +106,18 @@ export class VirtualTime {
   abandon(error: Error): void {
     this.abandonedWith = error;
     for (const waiter of [...this.waiters]) this.remove(waiter, () => waiter.reject(error));
-    for (const reject of this.outsiders) reject(error);
+    for (const reject of this.externalWaits) reject(error);
   }
 
   private slice(): void {
-    const answersBefore = this.answers;
-    for (let events = 0; events < sliceEvents && this.answers === answersBefore && !this.isStill; events++) {
+    const completionsBefore = this.completions;
+    for (
+      let events = 0;
+      events < sliceEvents && this.completions === completionsBefore && !this.isStopped;
+      events++
+    ) {
       if (this.awaited === 0) {
-        this.isTurning = false;
+        this.isRunning = false;
         return;
       }
       this.step();
@@ -126,10 +130,10 @@ export class VirtualTime {
     let untilUs = scheduler.nowUs + idleStepUs;
     for (const waiter of this.waiters) untilUs = Math.min(untilUs, waiter.untilUs);
     const isQuiet = this.world.step(untilUs) === undefined;
-    for (const waiter of [...this.waiters]) this.look(waiter, isQuiet && waiter.untilUs <= untilUs);
+    for (const waiter of [...this.waiters]) this.checkWaiter(waiter, isQuiet && waiter.untilUs <= untilUs);
   }
 
-  private look(waiter: Waiter, isDue: boolean): void {
+  private checkWaiter(waiter: Waiter, isDue: boolean): void {
     const failure = this.failure();
     if (failure !== undefined) {
       this.remove(waiter, () => waiter.reject(failure));

@@ -4,12 +4,12 @@
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { LeaseKeeper } from '../../client/leases/keeper.js';
+import { LeaseRenewer } from '../../client/leases/renewer.js';
 import { OpenLease } from '../../client/leases/open-lease.js';
 import type { EngineDone, EngineWrite } from '../../client/engine/requests.js';
 import type { LeaseId, Revision } from '../../kv/commands.js';
 import type { LeaseholderPlan } from '../plan/plan.js';
-import type { MarkName } from '../run/marks.js';
+import type { CoveragePointName } from '../run/coverage.js';
 import type { StartedClient } from '../world/client.js';
 import type { Scheduler } from '../world/scheduler.js';
 
@@ -32,12 +32,12 @@ export interface LeaseholderContext {
   readonly scheduler: Scheduler;
   /** No lock is acquired after this time. */
   readonly healedMs: number;
-  count(mark: MarkName): void;
+  count(mark: CoveragePointName): void;
 }
 
 const requestTimeoutMs = 2_000;
 const writesEveryMs = 100;
-const againMs = 150;
+const retryMs = 150;
 
 export class Leaseholder {
   readonly holdings: Holding[] = [];
@@ -45,7 +45,7 @@ export class Leaseholder {
   private readonly name: string;
   private readonly plan: LeaseholderPlan;
   private readonly client: StartedClient;
-  private readonly keeper: LeaseKeeper;
+  private readonly keeper: LeaseRenewer;
   private lease: OpenLease | undefined;
   /** Set while it believes that it holds the lock. */
   private holding: Holding | undefined;
@@ -55,7 +55,7 @@ export class Leaseholder {
     this.name = name;
     this.plan = plan;
     this.client = client;
-    this.keeper = new LeaseKeeper(client.engine);
+    this.keeper = new LeaseRenewer(client.engine);
     this.after(plan.atMs, () => this.begin());
   }
 
@@ -64,7 +64,7 @@ export class Leaseholder {
   }
 
   /** Records the lease's remaining time. Call after each event of the holder's process. */
-  look(): void {
+  observe(): void {
     const { lease, holding } = this;
     if (holding === undefined || lease === undefined) return;
     const leftMs = lease.remainingMs;
@@ -82,8 +82,8 @@ export class Leaseholder {
     const { ttlMs } = this.plan;
     const sent = engine.moment();
     const id = engine.drawId();
-    this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (answer) => {
-      if (KvorumError.is(answer)) return this.after(againMs, () => this.begin());
+    this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
+      if (KvorumError.is(response)) return this.after(retryMs, () => this.begin());
       const calls = {
         revoke: () => Promise.resolve(),
         revokeAndCheck: () => Promise.resolve(true),
@@ -98,19 +98,19 @@ export class Leaseholder {
   private takeLock(leaseId: LeaseId): void {
     const { lease } = this;
     if (lease?.id !== leaseId || !lease.isAlive) return;
-    if (this.isHealed) return this.letGo(false);
+    if (this.isHealed) return this.release(false);
     const condition = { kind: 'modRevision', revision: 0 } as const;
     const put = { kind: 'put', key: leaseKeys.lock, value: toBytes(this.name), leaseId, condition } as const;
-    this.write({ operation: put }, (answer) => {
+    this.write({ operation: put }, (response) => {
       if (this.lease !== lease) return;
-      const isTaken = !KvorumError.is(answer) && answer.kind === 'written' && answer.code === 'OK';
+      const isTaken = !KvorumError.is(response) && response.kind === 'written' && response.code === 'OK';
       if (!isTaken) {
         // After an unknown outcome, abandon the lease. Its expiry releases the lock if the write succeeded.
-        if (KvorumError.is(answer) && answer.outcome !== 'none') this.letGo(false);
-        else this.after(againMs, () => this.takeLock(leaseId));
+        if (KvorumError.is(response) && response.outcome !== 'none') this.release(false);
+        else this.after(retryMs, () => this.takeLock(leaseId));
         return;
       }
-      const holding = { name: this.name, token: answer.revision, aliveUntilUs: 0 };
+      const holding = { name: this.name, token: response.revision, aliveUntilUs: 0 };
       this.holding = holding;
       this.holdings.push(holding);
       this.context.count('lock taken');
@@ -123,7 +123,7 @@ export class Leaseholder {
 
   private endHolding({ token }: Holding): void {
     const { endsBy, ttlMs } = this.plan;
-    this.letGo(endsBy === 'revoking');
+    this.release(endsBy === 'revoking');
     if (endsBy !== 'stalling') return;
     this.after(3 * ttlMs, () => {
       if (!this.isHealed) this.writeUnder(token);
@@ -132,7 +132,7 @@ export class Leaseholder {
 
   private work(holding: Holding): void {
     if (this.holding !== holding || this.lease?.isAlive !== true) return;
-    if (this.isHealed) return this.letGo(false);
+    if (this.isHealed) return this.release(false);
     this.writeUnder(holding.token);
     this.after(writesEveryMs, () => this.work(holding));
   }
@@ -140,14 +140,14 @@ export class Leaseholder {
   private writeUnder(token: Revision): void {
     const value = toBytes(`${token}`);
     const guard = { key: leaseKeys.lock, createRevision: token };
-    this.write({ operation: { kind: 'put', key: leaseKeys.guarded, value }, guard }, (answer) => {
-      if (KvorumError.is(answer, 'GUARD_FAILED')) this.context.count('guard failed');
+    this.write({ operation: { kind: 'put', key: leaseKeys.guarded, value }, guard }, (response) => {
+      if (KvorumError.is(response, 'GUARD_FAILED')) this.context.count('guard failed');
     });
     this.write({ operation: { kind: 'put', key: leaseKeys.unguarded, value } }, () => undefined);
   }
 
   /** Gives up the lease. Without `isRevoked` it is left to expire. */
-  private letGo(isRevoked: boolean): void {
+  private release(isRevoked: boolean): void {
     const { lease, holding } = this;
     if (lease === undefined) return;
     if (holding !== undefined) {
@@ -163,7 +163,7 @@ export class Leaseholder {
     if (KvorumError.is(this.lease?.end, 'LEASE_NOT_FOUND')) this.context.count('lease lost');
     this.holding = undefined;
     this.lease = undefined;
-    this.after(againMs, () => this.begin());
+    this.after(retryMs, () => this.begin());
   }
 
   private write(write: Omit<EngineWrite, 'kind'>, done: EngineDone): void {

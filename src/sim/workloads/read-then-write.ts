@@ -57,13 +57,13 @@ export class ReadThenWrite {
       return;
     }
     const request = { kind: 'get', key: keyOf(step.k), ...readAt(this.revision, this.readFrom) } as const;
-    this.engine.submit(request, this.timeLeftMs(), (answer) => {
+    this.engine.submit(request, this.timeLeftMs(), (response) => {
       // The read revision was compacted, so start again.
-      if (KvorumError.is(answer, 'COMPACTED')) this.begin();
-      else if (KvorumError.is(answer) || answer.kind !== 'got') this.fail(answer);
+      if (KvorumError.is(response, 'COMPACTED')) this.begin();
+      else if (KvorumError.is(response) || response.kind !== 'got') this.fail(response);
       else {
-        if (this.found.length === 0) this.revision = answer.revision;
-        this.found.push(answer.record);
+        if (this.found.length === 0) this.revision = response.revision;
+        this.found.push(response.record);
         this.read();
       }
     });
@@ -75,14 +75,14 @@ export class ReadThenWrite {
       this.end({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.readings() });
       return;
     }
-    this.engine.submit({ kind: 'transaction', operation }, this.timeLeftMs(), (answer) => {
-      if (KvorumError.is(answer) || answer.kind !== 'transacted') {
-        this.fail(answer);
+    this.engine.submit({ kind: 'transaction', operation }, this.timeLeftMs(), (response) => {
+      if (KvorumError.is(response) || response.kind !== 'transacted') {
+        this.fail(response);
         return;
       }
-      const code = answer.path === '\x01' ? 'OK' : 'CONFLICT';
+      const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
       const writes = code === 'OK' ? this.steps.filter(({ op }) => isWriting(op)) : [];
-      const { revision } = answer;
+      const { revision } = response;
       this.end({ kind: 'transacted', code, revision, steps: [...this.readings(), ...writes] });
     });
   }
@@ -104,9 +104,9 @@ export class ReadThenWrite {
     });
   }
 
-  private fail(answer: EngineResult | KvorumError): void {
-    const isError = KvorumError.is(answer);
-    const code = isError ? answer.code : `unexpected response ${answer.kind} to a transaction`;
-    this.end({ kind: 'failed', code, outcome: isError ? answer.outcome : 'unknown' });
+  private fail(response: EngineResult | KvorumError): void {
+    const isError = KvorumError.is(response);
+    const code = isError ? response.code : `unexpected response ${response.kind} to a transaction`;
+    this.end({ kind: 'failed', code, outcome: isError ? response.outcome : 'unknown' });
   }
 }

@@ -91,24 +91,24 @@ function conditionOf(revision: number | undefined): {
   return revision === undefined ? {} : { condition: { kind: 'modRevision', revision } };
 }
 
-export function resultOf(call: OperationCall, answer: EngineResult | KvorumError): OperationResult {
-  if (KvorumError.is(answer)) return { kind: 'failed', code: answer.code, outcome: answer.outcome };
-  if (call.kind === 'transaction') return resultOfSteps(call.steps, answer);
-  switch (answer.kind) {
+export function resultOf(call: OperationCall, response: EngineResult | KvorumError): OperationResult {
+  if (KvorumError.is(response)) return { kind: 'failed', code: response.code, outcome: response.outcome };
+  if (call.kind === 'transaction') return resultOfSteps(call.steps, response);
+  switch (response.kind) {
     case 'written':
-      return { kind: 'written', code: answer.code, revision: answer.revision, count: answer.count };
+      return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
     case 'got': {
-      const records = answer.record === undefined ? [] : [recordSeen(answer.record)];
-      return { kind: 'read', revision: answer.revision, records };
+      const records = response.record === undefined ? [] : [recordSeen(response.record)];
+      return { kind: 'read', revision: response.revision, records };
     }
     case 'page':
-      return { kind: 'read', revision: answer.revision, records: answer.records.map(recordSeen) };
+      return { kind: 'read', revision: response.revision, records: response.records.map(recordSeen) };
     case 'transacted': {
-      const found = answer.results.map(({ records: [record] }) =>
+      const found = response.results.map(({ records: [record] }) =>
         record === undefined ? null : recordSeen(record),
       );
-      const code = answer.path === '\x01' ? 'OK' : 'CONFLICT';
-      const written = { kind: 'written', code, revision: answer.revision, count: 0 } as const;
+      const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
+      const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
       // The step results are missing if history was compacted in the meantime.
       return found.length === 0 ? written : { ...written, found };
     }
@@ -124,11 +124,11 @@ export function resultOf(call: OperationCall, answer: EngineResult | KvorumError
     case 'joined':
       return {
         kind: 'failed',
-        code: `unexpected response ${answer.kind} to ${call.kind}`,
+        code: `unexpected response ${response.kind} to ${call.kind}`,
         outcome: 'unknown',
       };
     default:
-      return assertNever(answer);
+      return assertNever(response);
   }
 }
 

@@ -73,24 +73,24 @@ function kvStepOf(step: HistoryStep): KvStep {
 }
 
 /** Converts the response to `requestOfSteps` into the executed steps with their results. */
-export function resultOfSteps(steps: readonly HistoryStep[], answer: EngineResult): OperationResult {
-  if (answer.kind === 'written') {
-    const { code, revision } = answer;
+export function resultOfSteps(steps: readonly HistoryStep[], response: EngineResult): OperationResult {
+  if (response.kind === 'written') {
+    const { code, revision } = response;
     return { kind: 'transacted', code, revision, steps: code === 'OK' ? steps : [] };
   }
-  if (answer.kind !== 'transacted') {
+  if (response.kind !== 'transacted') {
     return {
       kind: 'failed',
-      code: `unexpected response ${answer.kind} to a transaction`,
+      code: `unexpected response ${response.kind} to a transaction`,
       outcome: 'unknown',
     };
   }
-  const { revision, path, results } = answer;
+  const { revision, path, results } = response;
   if (path !== '\x01') return { kind: 'transacted', code: 'CONFLICT', revision, steps: [] };
-  let told = 0;
+  let resultIndex = 0;
   const done = steps.flatMap((step) => {
     // A put has no result, and no step has one if history was compacted before the response was built.
-    const records = step.op === 'add' ? undefined : results[told++]?.records;
+    const records = step.op === 'add' ? undefined : results[resultIndex++]?.records;
     if (records === undefined) return [step];
     const reading = readingOf(
       step,

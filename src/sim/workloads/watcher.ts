@@ -9,9 +9,9 @@ import { Subscription, type Arrived, type SubscriptionEngine } from '../../clien
 import type { WatchEvent } from '../../client/watch/types.js';
 import type { Revision } from '../../kv/commands.js';
 import type { RecordSeen } from '../history/history.js';
-import type { EventSeen, WatchLife, WatchNote, WatchRecord } from '../history/watches.js';
+import type { EventSeen, WatchSession, WatchNote, WatchRecord } from '../history/watches.js';
 import type { WatcherPlan } from '../plan/plan.js';
-import type { MarkName } from '../run/marks.js';
+import type { CoveragePointName } from '../run/coverage.js';
 import type { StartedClient } from '../world/client.js';
 import type { VirtualProcess } from '../world/machine/process.js';
 import type { Scheduler } from '../world/scheduler.js';
@@ -24,7 +24,7 @@ export interface WatcherContext {
   startClient(): StartedClient;
   /** The highest compacted revision that any node has applied. */
   compactedRevision(): Revision;
-  count(mark: MarkName): void;
+  count(mark: CoveragePointName): void;
 }
 
 export class Watcher {
@@ -35,10 +35,10 @@ export class Watcher {
   private readonly plan: WatcherPlan;
   private client: StartedClient;
   private subscription: Subscription | undefined;
-  private life: WatchLife | undefined;
+  private session: WatchSession | undefined;
   private unread: Arrived[] = [];
   /** The resume position; `undefined` until the watch's start is known. */
-  private place: WatchPosition | undefined;
+  private position: WatchPosition | undefined;
   private marked: Revision = 0;
   /** The highest revision that the status has reported in any process. */
   private furthest: Revision = 0;
@@ -51,7 +51,7 @@ export class Watcher {
     this.context = context;
     this.plan = plan;
     this.client = client;
-    if (from === 'place') this.place = { revision: afterRevision };
+    if (from === 'place') this.position = { revision: afterRevision };
     context.scheduler.schedule(atMs * 1000, 'workload', client.process, () => this.open());
   }
 
@@ -60,7 +60,7 @@ export class Watcher {
   }
 
   /** Whether the window allows only one unread payload, of any size. */
-  get hasLeastWindow(): boolean {
+  get hasMinimalWindow(): boolean {
     return this.plan.windowBytes === 1;
   }
 
@@ -70,7 +70,7 @@ export class Watcher {
   }
 
   /** Records the revision in the watch's status. Call after each event of its process. */
-  look(): void {
+  observe(): void {
     const revision = this.subscription?.status.revision ?? 0;
     if (revision === this.marked) return;
     this.marked = revision;
@@ -81,25 +81,25 @@ export class Watcher {
   }
 
   private open(): void {
-    const { context, plan, place, client } = this;
+    const { context, plan, position, client } = this;
     const { scheduler, healedMs } = context;
-    const life: WatchLife = { openedUs: scheduler.nowUs, place, notes: [], readCount: 0 };
-    this.life = life;
-    this.record.lives.push(life);
+    const session: WatchSession = { openedUs: scheduler.nowUs, place: position, notes: [], readCount: 0 };
+    this.session = session;
+    this.record.lives.push(session);
     this.marked = 0;
     const { prefix, previous, from, readsEveryMs, restartsEveryMs } = plan;
-    const start = place === undefined ? { current: from === 'current' } : { startAfter: place };
+    const start = position === undefined ? { current: from === 'current' } : { startAfter: position };
     this.subscription = new Subscription(this.engineOf(client), queryOf({ prefix, previous, ...start }), {
       arrived: (arrived) => this.arrive(arrived),
       began: (revision) => {
         this.note({ kind: 'began', revision });
-        if (from === 'now') this.place ??= { revision };
+        if (from === 'now') this.position ??= { revision };
       },
       ended: ({ code }) => this.note({ kind: 'ended', code }),
       reached: () => undefined,
       hasUnread: () => this.unread.length > 0,
     });
-    if (readsEveryMs > 0) this.readEvery(readsEveryMs, life);
+    if (readsEveryMs > 0) this.readEvery(readsEveryMs, session);
     if (restartsEveryMs === 0 || scheduler.nowUs / 1000 + restartsEveryMs > healedMs) return;
     scheduler.schedule(restartsEveryMs * 1000, 'workload', client.process, () => this.restart());
   }
@@ -109,7 +109,8 @@ export class Watcher {
     const { subscription, client, context } = this;
     // With nothing unread, the watch may resume from the revision in its status.
     const reached = subscription?.status.revision ?? 0;
-    if (this.unread.length === 0 && reached > (this.place?.revision ?? 0)) this.place = { revision: reached };
+    if (this.unread.length === 0 && reached > (this.position?.revision ?? 0))
+      this.position = { revision: reached };
     subscription?.close();
     this.unread = [];
     // The first process is shared, so it must keep running.
@@ -132,22 +133,22 @@ export class Watcher {
 
   private read(): void {
     for (const { batch, bytes, from } of this.unread.splice(0)) {
-      if (this.life !== undefined) this.life.readCount++;
-      this.place = batch.position;
+      if (this.session !== undefined) this.session.readCount++;
+      this.position = batch.position;
       from.consumed(bytes);
     }
   }
 
-  private readEvery(everyMs: number, life: WatchLife): void {
+  private readEvery(everyMs: number, session: WatchSession): void {
     this.context.scheduler.schedule(everyMs * 1000, 'workload', this.client.process, () => {
-      if (this.life !== life) return;
+      if (this.session !== session) return;
       this.read();
-      this.readEvery(everyMs, life);
+      this.readEvery(everyMs, session);
     });
   }
 
   private note(note: WatchNote): void {
-    this.life?.notes.push(note);
+    this.session?.notes.push(note);
   }
 
   /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
@@ -160,7 +161,7 @@ export class Watcher {
       sawRevision: (revision) => engine.sawRevision(revision),
       openStream: (request, reader) => {
         const window = { ...request, creditBytes: this.plan.windowBytes };
-        const stream = engine.openStream(window, this.listeningIn(reader));
+        const stream = engine.openStream(window, this.recordingRejections(reader));
         const { nodeId } = stream;
         if (nodeId !== undefined) {
           if (this.nodeId !== undefined && this.nodeId !== nodeId) this.context.count('watch moved');
@@ -172,7 +173,7 @@ export class Watcher {
   }
 
   /** Records payloads that the client rejects. It would otherwise switch nodes silently and hide the bug. */
-  private listeningIn(reader: StreamReader): StreamReader {
+  private recordingRejections(reader: StreamReader): StreamReader {
     return {
       data: (payload) => {
         try {

@@ -97,8 +97,8 @@ export class ClientWorkload {
   /** Sends a format upgrade to `address`. It changes no key, so it is not recorded in the history. */
   raiseFormat(address: string, level: number, done: (error: KvorumError | undefined) => void): void {
     const request = { kind: 'raiseFormat', level, endpoint: address } as const;
-    this.context.engine.submit(request, this.plan.timeoutMs, (answer) => {
-      done(KvorumError.is(answer) ? answer : undefined);
+    this.context.engine.submit(request, this.plan.timeoutMs, (response) => {
+      done(KvorumError.is(response) ? response : undefined);
     });
   }
 
@@ -130,8 +130,8 @@ export class ClientWorkload {
       new ReadThenWrite(engine, call.steps, this.readFrom, timeLeftMs, end).begin();
       return;
     }
-    engine.submit(requestOf(call, this.readFrom), this.plan.timeoutMs, (answer) =>
-      end(resultOf(call, answer)),
+    engine.submit(requestOf(call, this.readFrom), this.plan.timeoutMs, (response) =>
+      end(resultOf(call, response)),
     );
   }
 

@@ -4,7 +4,7 @@
 
 import { ClientEngine } from '../../client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../client/engine/env.js';
-import { roll32, streamOf } from './dice.js';
+import { roll32, streamOf } from './hash-rng.js';
 import type { Scheduler } from './scheduler.js';
 import { VirtualClientNetwork } from './network/client-network.js';
 import type { VirtualNetwork } from './network/network.js';

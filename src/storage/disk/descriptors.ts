@@ -32,7 +32,7 @@ export const spareDescriptors = 4;
 const pauseMsMin = 5;
 const pauseMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
-const inVainMax = 10;
+const futileRetriesMax = 10;
 /**
  * A synchronous retry blocks the whole process, so it is limited to this many attempts, with exponential
  * backoff.
@@ -74,7 +74,7 @@ export class Descriptors {
    * Calls `run`, which opens a file synchronously, and retries while descriptors are exhausted. Throws what
    * `run` throws, or `DISK` after the last retry.
    */
-  sync<T>(action: string, run: () => T): T {
+  retrySync<T>(action: string, run: () => T): T {
     for (let pauses = 0; ; pauses++) {
       try {
         const value = run();
@@ -83,8 +83,8 @@ export class Descriptors {
       } catch (error) {
         if (!isOutOfDescriptors(error)) throw error;
         if (pauses === syncPausesMax) throw outOfDescriptors(action, error);
-        this.lack(action, error);
-        if (!this.giveSpare()) this.calls.pause(pauseMsMin * 2 ** pauses);
+        this.reportShortage(action, error);
+        if (!this.releaseSpare()) this.calls.pause(pauseMsMin * 2 ** pauses);
       }
     }
   }
@@ -94,22 +94,27 @@ export class Descriptors {
    * because the operation itself is fine. It gives up only if the operation keeps failing while descriptors
    * are available, which indicates a sticky error such as LevelDB's after a failed compaction.
    */
-  wait<T>(
+  retry<T>(
     action: string,
     begin: (done: (error: Error | undefined, value: T) => void) => void,
     done: (error: Error | undefined, value: T) => void,
   ): void {
     let pauseMs = pauseMsMin;
-    let inVain = 0;
+    let futileRetries = 0;
     const ended = (error: Error | undefined, value: T): void => {
-      if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || inVain === inVainMax) {
+      if (
+        error === undefined ||
+        !isOutOfDescriptors(error) ||
+        this.isClosed ||
+        futileRetries === futileRetriesMax
+      ) {
         if (error === undefined) this.refill();
         done(error, value);
         return;
       }
-      this.lack(action, error);
-      inVain = this.holdBack() ? inVain + 1 : 0;
-      this.giveSpare();
+      this.reportShortage(action, error);
+      futileRetries = this.reserveSpares() ? futileRetries + 1 : 0;
+      this.releaseSpare();
       setTimeout(() => begin(ended), pauseMs);
       pauseMs = Math.min(2 * pauseMs, pauseMsMax);
     };
@@ -117,9 +122,9 @@ export class Descriptors {
   }
 
   /** Like `wait`, for promises. */
-  promised<T>(action: string, begin: () => Promise<T>): Promise<T> {
+  retryAsync<T>(action: string, begin: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.wait<T | undefined>(
+      this.retry<T | undefined>(
         action,
         (done) => {
           begin().then(
@@ -135,10 +140,10 @@ export class Descriptors {
   /** Stops retrying and releases the spare descriptors. */
   close(): void {
     this.isClosed = true;
-    while (this.giveSpare());
+    while (this.releaseSpare());
   }
 
-  private lack(action: string, error: unknown): void {
+  private reportShortage(action: string, error: unknown): void {
     if (!this.isShort) {
       this.isShort = true;
       this.options.report?.({ kind: 'descriptorsShort', action, errno: errnoOf(error) ?? 'EMFILE' });
@@ -147,7 +152,7 @@ export class Descriptors {
   }
 
   /** Releases one spare descriptor. Returns false if there was none. */
-  private giveSpare(): boolean {
+  private releaseSpare(): boolean {
     const spare = this.spares.pop();
     if (spare === undefined) return false;
     this.calls.close(spare);
@@ -157,13 +162,13 @@ export class Descriptors {
   /** Refills the reserve. The shortage is over once it is full. */
   private refill(): void {
     if (this.spares.length === this.sparesMax && !this.isShort) return;
-    if (!this.holdBack() || !this.isShort) return;
+    if (!this.reserveSpares() || !this.isShort) return;
     this.isShort = false;
     this.options.report?.({ kind: 'descriptorsAgain' });
   }
 
   /** Opens spare descriptors, and returns whether the reserve is full. */
-  private holdBack(): boolean {
+  private reserveSpares(): boolean {
     if (this.isClosed) return false;
     try {
       while (this.spares.length < this.sparesMax) this.spares.push(this.calls.open());

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
 import { FreeSpaceMeter } from './free-space-meter.js';
-import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './node-file.js';
+import { attempt, diskError, DiskUsage, NodeFile, type WriteCalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
 /**
@@ -22,7 +22,7 @@ export class NodeDisk implements Disk {
   private readonly root: string;
   private readonly calls: WriteCalls;
   private readonly descriptors: Descriptors;
-  private readonly uses = new FolderUses();
+  private readonly usage = new DiskUsage();
   private readonly freeSpace: FreeSpaceMeter;
   private freedLaterCount = 0;
 
@@ -37,9 +37,9 @@ export class NodeDisk implements Disk {
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile {
     const flags = options.create ? 'wx+' : options.readOnly === true ? 'r' : 'r+';
     return attempt('open', path, undefined, () => {
-      this.uses.assertOpen();
+      this.usage.assertOpen();
       const open = (): number => fs.openSync(this.full(path), flags, 0o600);
-      return new NodeFile(path, this.descriptors.sync(`open ${path}`, open), this.calls, this.uses);
+      return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.calls, this.usage);
     });
   }
 
@@ -48,13 +48,13 @@ export class NodeDisk implements Disk {
     bytes: number,
     whenDone: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void {
-    const done = this.uses.begin(whenDone);
+    const done = this.usage.begin(whenDone);
     this.create(path, (openError, descriptor) => {
       if (openError !== undefined) {
         done(diskError('create', path, undefined, openError), undefined);
         return;
       }
-      const file = new NodeFile(path, descriptor, this.calls, this.uses);
+      const file = new NodeFile(path, descriptor, this.calls, this.usage);
       writeZeros(file, bytes, (error) => {
         if (error !== undefined) file.discard();
         done(error, error === undefined ? file : undefined);
@@ -69,7 +69,9 @@ export class NodeDisk implements Disk {
   listSync(directory: string): string[] {
     return attempt('list', directory, undefined, () => {
       try {
-        return this.descriptors.sync(`list ${directory}`, () => fs.readdirSync(this.full(directory)).sort());
+        return this.descriptors.retrySync(`list ${directory}`, () =>
+          fs.readdirSync(this.full(directory)).sort(),
+        );
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
         throw error;
@@ -88,19 +90,19 @@ export class NodeDisk implements Disk {
   }
 
   removeSync(path: string, options?: { mayFreeLater: boolean }): void {
-    const held = options?.mayFreeLater === true ? this.hold(path) : undefined;
+    const held = options?.mayFreeLater === true ? this.holdOpen(path) : undefined;
     try {
       attempt('remove', path, undefined, () => fs.unlinkSync(this.full(path)));
     } finally {
-      if (held !== undefined) this.letGo(held);
+      if (held !== undefined) this.closeInBackground(held);
     }
   }
 
   syncDirectorySync(directory: string): void {
-    if (!canSyncFolders) return;
+    if (!canSyncDirectories) return;
     attempt('sync the directory', directory, undefined, () => {
       const open = (): number => fs.openSync(this.full(directory), 'r');
-      const descriptor = this.descriptors.sync(`open the directory ${directory}`, open);
+      const descriptor = this.descriptors.retrySync(`open the directory ${directory}`, open);
       try {
         fs.fsyncSync(descriptor);
       } finally {
@@ -110,11 +112,11 @@ export class NodeDisk implements Disk {
   }
 
   syncDirectory(directory: string, done: Done): void {
-    syncFolder(this.full(directory), directory, this.uses.begin(done), this.descriptors);
+    syncDirectoryAt(this.full(directory), directory, this.usage.begin(done), this.descriptors);
   }
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
-    const done = this.uses.begin(whenDone);
+    const done = this.usage.begin(whenDone);
     this.freeSpace.measure().then(
       (bytes) => setImmediate(done, undefined, bytes),
       (error: unknown) =>
@@ -128,11 +130,11 @@ export class NodeDisk implements Disk {
    */
   closeAll(): Promise<void> {
     this.descriptors.close();
-    return this.uses.end();
+    return this.usage.end();
   }
 
   /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
-  private hold(path: string): number | undefined {
+  private holdOpen(path: string): number | undefined {
     if (this.freedLaterCount >= freedLaterMax) return undefined;
     try {
       return fs.openSync(this.full(path), 'r');
@@ -142,14 +144,14 @@ export class NodeDisk implements Disk {
   }
 
   /** Closes the descriptor in the background. Nothing was written through it, so errors are ignored. */
-  private letGo(descriptor: number): void {
+  private closeInBackground(descriptor: number): void {
     this.freedLaterCount++;
-    const closed = this.uses.begin(() => void this.freedLaterCount--);
+    const closed = this.usage.begin(() => void this.freedLaterCount--);
     fs.close(descriptor, closed);
   }
 
   private create(path: string, done: (error: Error | undefined, descriptor: number) => void): void {
-    this.descriptors.wait<number>(
+    this.descriptors.retry<number>(
       `create ${path}`,
       (opened) => {
         fs.open(this.full(path), 'wx+', 0o600, (error, descriptor) => opened(error ?? undefined, descriptor));
@@ -164,15 +166,15 @@ export class NodeDisk implements Disk {
 }
 
 /** Windows cannot sync a directory; its file systems order directory changes themselves. */
-const canSyncFolders = process.platform !== 'win32';
+const canSyncDirectories = process.platform !== 'win32';
 
 /** Syncs the directory `fullPath`. Errors are `DISK` and name it as `path`. */
-export function syncFolder(fullPath: string, path: string, done: Done, descriptors: Descriptors): void {
-  if (!canSyncFolders) {
+export function syncDirectoryAt(fullPath: string, path: string, done: Done, descriptors: Descriptors): void {
+  if (!canSyncDirectories) {
     setImmediate(() => done(undefined));
     return;
   }
-  descriptors.wait<number>(
+  descriptors.retry<number>(
     `open the directory ${path}`,
     (opened) => fs.open(fullPath, 'r', (error, descriptor) => opened(error ?? undefined, descriptor)),
     (openError, descriptor) => {

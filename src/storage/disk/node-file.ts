@@ -10,34 +10,34 @@ import { KvorumError } from '../../base/errors.js';
 export type WriteCalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
 
 /** Tracks a disk's open files and pending operations. */
-export class FolderUses {
+export class DiskUsage {
   readonly files = new Set<NodeFile>();
-  private underWay = 0;
-  private isEnding = false;
+  private pendingCount = 0;
+  private isClosing = false;
   private whenIdle: (() => void) | undefined;
 
   /** Registers an operation. It ends when the returned callback has been called. */
   begin<Results extends unknown[]>(done: (...results: Results) => void): (...results: Results) => void {
-    this.underWay++;
+    this.pendingCount++;
     return (...results) => {
       try {
         done(...results);
       } finally {
-        this.underWay--;
-        if (this.underWay === 0) this.whenIdle?.();
+        this.pendingCount--;
+        if (this.pendingCount === 0) this.whenIdle?.();
       }
     };
   }
 
   /** Throws if the disk is closing or `file` is closed, since its descriptor may have been reused. */
   assertOpen(file?: NodeFile): void {
-    if (this.isEnding) throw new Error('the disk is closed');
+    if (this.isClosing) throw new Error('the disk is closed');
     if (file !== undefined && !this.files.has(file)) throw new Error('the file is closed');
   }
 
   async end(): Promise<void> {
-    this.isEnding = true;
-    if (this.underWay > 0) await new Promise<void>((resolve) => (this.whenIdle = resolve));
+    this.isClosing = true;
+    if (this.pendingCount > 0) await new Promise<void>((resolve) => (this.whenIdle = resolve));
     // Everything that must be durable has been synced, so close errors do not matter.
     for (const file of [...this.files]) file.discard();
   }
@@ -47,14 +47,14 @@ export class NodeFile implements DiskFile {
   readonly path: string;
   private readonly descriptor: number;
   private readonly calls: WriteCalls;
-  private readonly uses: FolderUses;
+  private readonly usage: DiskUsage;
 
-  constructor(path: string, descriptor: number, calls: WriteCalls, uses: FolderUses) {
+  constructor(path: string, descriptor: number, calls: WriteCalls, usage: DiskUsage) {
     this.path = path;
     this.descriptor = descriptor;
     this.calls = calls;
-    this.uses = uses;
-    uses.files.add(this);
+    this.usage = usage;
+    usage.files.add(this);
   }
 
   sizeSync(): number {
@@ -63,7 +63,7 @@ export class NodeFile implements DiskFile {
 
   readSync(offset: number, length: number): Uint8Array {
     return attempt('read', this.path, offset, () => {
-      this.uses.assertOpen(this);
+      this.usage.assertOpen(this);
       const buffer = Buffer.allocUnsafeSlow(length);
       let read = 0;
       while (read < length) {
@@ -80,10 +80,10 @@ export class NodeFile implements DiskFile {
     length: number,
     whenDone: (error: Error | undefined, bytes: Uint8Array) => void,
   ): void {
-    const done = this.uses.begin(whenDone);
-    const refusal = this.refusal('read', offset);
-    if (refusal !== undefined) {
-      process.nextTick(done, refusal, noBytes);
+    const done = this.usage.begin(whenDone);
+    const closedError = this.closedError('read', offset);
+    if (closedError !== undefined) {
+      process.nextTick(done, closedError, noBytes);
       return;
     }
     const buffer = Buffer.allocUnsafeSlow(length);
@@ -98,10 +98,10 @@ export class NodeFile implements DiskFile {
   }
 
   write(offset: number, parts: readonly Uint8Array[], whenDone: Done): void {
-    const done = this.uses.begin(whenDone);
-    const refusal = this.refusal('write to', offset);
-    if (refusal !== undefined) {
-      process.nextTick(done, refusal);
+    const done = this.usage.begin(whenDone);
+    const closedError = this.closedError('write to', offset);
+    if (closedError !== undefined) {
+      process.nextTick(done, closedError);
       return;
     }
     let bytes = 0;
@@ -112,16 +112,16 @@ export class NodeFile implements DiskFile {
 
   writeSync(offset: number, bytes: Uint8Array): void {
     attempt('write to', this.path, offset, () => {
-      this.uses.assertOpen(this);
-      this.writeWhole(offset, [bytes]);
+      this.usage.assertOpen(this);
+      this.writeAll(offset, [bytes]);
     });
   }
 
   sync(whenDone: Done): void {
-    const done = this.uses.begin(whenDone);
-    const refusal = this.refusal('sync');
-    if (refusal !== undefined) {
-      process.nextTick(done, refusal);
+    const done = this.usage.begin(whenDone);
+    const closedError = this.closedError('sync');
+    if (closedError !== undefined) {
+      process.nextTick(done, closedError);
       return;
     }
     fs.fdatasync(this.descriptor, (error) => {
@@ -131,13 +131,13 @@ export class NodeFile implements DiskFile {
 
   syncSync(): void {
     attempt('sync', this.path, undefined, () => {
-      this.uses.assertOpen(this);
+      this.usage.assertOpen(this);
       fs.fdatasyncSync(this.descriptor);
     });
   }
 
   closeSync(): void {
-    if (!this.uses.files.delete(this)) return;
+    if (!this.usage.files.delete(this)) return;
     attempt('close', this.path, undefined, () => fs.closeSync(this.descriptor));
   }
 
@@ -151,9 +151,9 @@ export class NodeFile implements DiskFile {
   }
 
   /** The error for an operation started now, if the file or disk is closed. */
-  private refusal(action: string, offset?: number): Error | undefined {
+  private closedError(action: string, offset?: number): Error | undefined {
     try {
-      attempt(action, this.path, offset, () => this.uses.assertOpen(this));
+      attempt(action, this.path, offset, () => this.usage.assertOpen(this));
       return undefined;
     } catch (error) {
       return error as Error;
@@ -167,14 +167,14 @@ export class NodeFile implements DiskFile {
   private writeInline(offset: number, parts: readonly Uint8Array[], done: Done): void {
     let failure: Error | undefined;
     try {
-      this.writeWhole(offset, parts);
+      this.writeAll(offset, parts);
     } catch (error) {
       failure = diskError('write to', this.path, offset, error as Error);
     }
     process.nextTick(done, failure);
   }
 
-  private writeWhole(offset: number, parts: readonly Uint8Array[]): void {
+  private writeAll(offset: number, parts: readonly Uint8Array[]): void {
     let rest: readonly Uint8Array[] = afterBytes(parts, 0);
     for (let at = offset; rest.length > 0;) {
       const bytes = this.calls.writevSync(this.descriptor, rest as Uint8Array[], at);
@@ -242,8 +242,8 @@ export function diskError(
   cause: Error,
 ): KvorumError {
   const errno = 'code' in cause && typeof cause.code === 'string' ? cause.code : cause.message;
-  const place = offset === undefined ? path : `${path} at offset ${offset}`;
-  return new KvorumError('DISK', `cannot ${action} ${place}: ${errno}`, {
+  const location = offset === undefined ? path : `${path} at offset ${offset}`;
+  return new KvorumError('DISK', `cannot ${action} ${location}: ${errno}`, {
     details: { path, offset, errno },
     cause,
   });

@@ -26,23 +26,23 @@ export function syncNoteName(path: string): string {
   return `${path.replaceAll('/', '~')}.note`;
 }
 
-/** Wraps `disk` and keeps its notes in `folder`, which is created if needed. */
-export function withSyncNotes(disk: Disk, folder: string): Disk {
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
-  const notePath = (path: string): string => join(folder, syncNoteName(path));
+/** Wraps `disk` and keeps its notes in `notesDirectory`, which is created if needed. */
+export function withSyncNotes(disk: Disk, notesDirectory: string): Disk {
+  mkdirSync(notesDirectory, { recursive: true, mode: 0o700 });
+  const notePath = (path: string): string => join(notesDirectory, syncNoteName(path));
   const note = (path: string, fresh: boolean): SyncNote =>
-    new SyncNote(notePath(path), fresh, join(folder, heldSyncsMarker));
+    new SyncNote(notePath(path), fresh, join(notesDirectory, heldSyncsMarker));
   const fullError = (action: string, path: string): KvorumError | undefined =>
-    existsSync(join(folder, fullDiskMarker))
+    existsSync(join(notesDirectory, fullDiskMarker))
       ? new KvorumError('DISK', `cannot ${action} ${path}: ENOSPC`, { details: { path, errno: 'ENOSPC' } })
       : undefined;
-  const refuseWhenFull = (action: string, path: string): void => {
+  const throwIfFull = (action: string, path: string): void => {
     const error = fullError(action, path);
     if (error !== undefined) throw error;
   };
   return {
     openSync: (path, options) => {
-      if (options.create) refuseWhenFull('create', path);
+      if (options.create) throwIfFull('create', path);
       return new NotedFile(disk.openSync(path, options), note(path, options.create));
     },
     createZeroed: (path, bytes, done) => {
@@ -72,7 +72,9 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),
     syncDirectory: (directory, done) => disk.syncDirectory(directory, done),
     freeBytes: (done) => {
-      disk.freeBytes((error, bytes) => done(error, fullError('use', folder) === undefined ? bytes : 0));
+      disk.freeBytes((error, bytes) =>
+        done(error, fullError('use', notesDirectory) === undefined ? bytes : 0),
+      );
     },
   };
 }

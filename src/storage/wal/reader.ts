@@ -7,7 +7,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import { claimedFrameBytes, decodeFrame, entryOf, frameHeadBytes, frameKinds, type Frame } from './format.js';
-import type { Mark, WalIndex } from './index-of-entries.js';
+import type { Mark, WalIndex } from './entry-index.js';
 import { corruptLog } from './recovery.js';
 
 /** What a walk must know of a segment to read from it. */

@@ -31,7 +31,7 @@ import {
   segmentStartOf,
   type Frame,
 } from './format.js';
-import { WalIndex } from './index-of-entries.js';
+import { WalIndex } from './entry-index.js';
 import type { SealedSegment } from './sealed.js';
 import {
   listSegments,
@@ -170,7 +170,7 @@ class Recovery {
     }
     const batches = new SegmentBatches(segment.file, segment.seed, segmentHeaderBytes, this.lastBatch?.batch);
     for (let batch = batches.next(); batch !== undefined; batch = batches.next()) {
-      this.takeIn(segment, batch);
+      this.replayBatch(segment, batch);
       if (!batch.commit.sealed) continue;
       const lastIndex = batch.commit.lastIndex;
       const { path, seed } = segment;
@@ -226,10 +226,10 @@ class Recovery {
     if (end > from) this.garbage.push({ segment, from, to: end });
   }
 
-  private takeIn(segment: Segment, batch: Batch): void {
+  private replayBatch(segment: Segment, batch: Batch): void {
     let offset = batch.offset;
     for (const frame of batch.frames) {
-      const problem = this.takeInFrame(segment, frame, offset);
+      const problem = this.replayFrame(segment, frame, offset);
       if (problem !== undefined) throw corruptLog(segment.path, offset, problem);
       offset += frame.bytes;
     }
@@ -255,8 +255,8 @@ class Recovery {
     this.lastBatch = { segment, batch };
   }
 
-  private takeInFrame(segment: Segment, frame: Frame, offset: number): string | undefined {
-    if (frame.kind === frameKinds.segmentStart) return this.takeInStart(frame);
+  private replayFrame(segment: Segment, frame: Frame, offset: number): string | undefined {
+    if (frame.kind === frameKinds.segmentStart) return this.replayStart(frame);
     const index = this.index;
     if (index === undefined) return 'the oldest segment does not begin with its start frame';
     switch (frame.kind) {
@@ -264,7 +264,7 @@ class Recovery {
         const kind = entryKindOf(frame);
         if (kind === undefined) return 'unknown kind of entry';
         if (kind === 'configuration' && frame.index > 1) this.noteConfiguration(frame);
-        const problem = index.problemOfEntry(frame.index, frame.term);
+        const problem = index.checkEntry(frame.index, frame.term);
         index.appendEntry(frame.index, frame.term, frame.body.length, segment.number, offset);
         return problem;
       }
@@ -275,13 +275,13 @@ class Recovery {
         return undefined;
       }
       case frameKinds.truncateSuffix: {
-        const problem = index.problemOfTruncateSuffix(frame.index, this.commitIndex);
+        const problem = index.checkTruncateSuffix(frame.index, this.commitIndex);
         index.truncateSuffix(frame.index);
         this.configurations = this.configurations.filter((entry) => entry.index < frame.index);
         return problem;
       }
       case frameKinds.truncatePrefix: {
-        const problem = index.problemOfBase(frame.index, frame.term);
+        const problem = index.checkBase(frame.index, frame.term);
         index.recordBase(frame.index, frame.term);
         return problem;
       }
@@ -294,7 +294,7 @@ class Recovery {
     this.configurations.push({ index, term, kind: 'configuration', payload: new Uint8Array(body) });
   }
 
-  private takeInStart(frame: Frame): string | undefined {
+  private replayStart(frame: Frame): string | undefined {
     const start = segmentStartOf(frame);
     if (start === undefined) return 'malformed start frame';
     const index = this.index;
@@ -313,7 +313,7 @@ class Recovery {
     const last = this.lastBatch;
     if (index === undefined || last === undefined) throw corruptLog(active.path, 0, 'there is no batch');
     const { appliedIndexFloor } = this.options;
-    const problem = index.forgetBelowBase();
+    const problem = index.dropBelowBase();
     if (problem !== undefined) throw corruptLog(active.path, this.offset, problem);
     if (index.lastIndex < appliedIndexFloor) {
       throw corruptLog(
@@ -328,7 +328,7 @@ class Recovery {
       throw new KvorumError('CORRUPT', message, { details: { ...details, gap } });
     }
     this.repair();
-    settle(last.segment, last.batch);
+    resyncBatch(last.segment, last.batch);
     removeUnfinished(this.disk, this.options.directory);
     removeSpares(this.disk, this.options.directory);
     this.disk.syncDirectorySync(this.options.directory);
@@ -367,7 +367,7 @@ class Recovery {
 }
 
 /** Makes sure that the last batch is on the disk and not only in the page cache. */
-function settle(segment: Segment, batch: Batch): void {
+function resyncBatch(segment: Segment, batch: Batch): void {
   const length = batch.end - batch.offset;
   segment.file.writeSync(batch.offset, segment.file.readSync(batch.offset, length));
   segment.file.syncSync();

@@ -121,7 +121,7 @@ export class SegmentPool {
   /** The number of the next segment to create: one above the last ready or active one. */
   private nextNumber: number;
   /** A segment is being created. */
-  private making = false;
+  private creating = false;
   private stopped = false;
   private retryTimer: TimerHandle | undefined;
   private closeDone: (() => void) | undefined;
@@ -129,7 +129,7 @@ export class SegmentPool {
   private diskFull = false;
   private readonly spares: Spares;
   /** Disk space is low, so spares should not occupy it. */
-  private isRoomScarce = false;
+  private isSpaceLow = false;
 
   constructor(options: PoolOptions, ready: readonly Segment[], nextNumber: number) {
     this.options = options;
@@ -170,8 +170,8 @@ export class SegmentPool {
   }
 
   /** While disk space is low, keeps only the spares that can be used immediately. */
-  noteRoom(isScarce: boolean): void {
-    this.isRoomScarce = isScarce;
+  setSpaceLow(isLow: boolean): void {
+    this.isSpaceLow = isLow;
     this.spares.keepOnly(this.sparesWanted);
   }
 
@@ -184,13 +184,13 @@ export class SegmentPool {
 
   /** Creates segments until enough are ready. */
   fill(): void {
-    if (this.stopped || this.making || this.retryTimer !== undefined) return;
+    if (this.stopped || this.creating || this.retryTimer !== undefined) return;
     if (this.ready.length >= readySegments) return;
-    this.making = true;
-    this.make((error, segment) => {
-      this.making = false;
-      if (segment !== undefined) this.made(segment);
-      else if (error !== undefined) this.notMade(error);
+    this.creating = true;
+    this.createSegment((error, segment) => {
+      this.creating = false;
+      if (segment !== undefined) this.created(segment);
+      else if (error !== undefined) this.onCreateError(error);
       if (this.stopped) this.closeReady();
     });
   }
@@ -203,12 +203,12 @@ export class SegmentPool {
     this.stopped = true;
     if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
     this.closeDone = done;
-    if (!this.making) this.options.timers.defer(() => this.closeReady());
+    if (!this.creating) this.options.timers.defer(() => this.closeReady());
   }
 
   /** A spare that can become a ready segment at once is always kept, since a full disk may allow no other. */
   private get sparesWanted(): number {
-    return Math.max(this.isRoomScarce ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
+    return Math.max(this.isSpaceLow ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
   }
 
   private closeReady(): void {
@@ -219,7 +219,7 @@ export class SegmentPool {
     if (done !== undefined) this.spares.close(done);
   }
 
-  private made(segment: Segment): void {
+  private created(segment: Segment): void {
     this.ready.push(segment);
     this.nextNumber++;
     if (this.diskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });
@@ -229,7 +229,7 @@ export class SegmentPool {
     this.fill();
   }
 
-  private notMade(error: Error): void {
+  private onCreateError(error: Error): void {
     if (this.stopped) return;
     const errno = errnoOf(error);
     if (errno !== 'ENOSPC' && errno !== 'EDQUOT') {
@@ -255,30 +255,30 @@ export class SegmentPool {
   }
 
   /** Creates a segment: writes zeros and the header, syncs, renames, and syncs the directory. */
-  private make(done: (error: Error | undefined, segment: Segment | undefined) => void): void {
+  private createSegment(done: (error: Error | undefined, segment: Segment | undefined) => void): void {
     const { disk, directory } = this.options;
     const header = newSegmentHeader(this.options, this.nextNumber);
     const spare = this.spares.take();
     const temporary = spare ?? unfinishedPath(directory);
     const path = segmentPath(directory, header.segmentNumber);
-    let made: DiskFile | undefined;
+    let created: DiskFile | undefined;
     const create: Step = (next) => {
       removeUnfinished(disk, directory);
       disk.createZeroed(temporary, header.capacityBytes, (error, file) => {
-        made = file;
+        created = file;
         next(error);
       });
     };
     // Recovery detects a torn write by non-zero bytes after the last batch, so a new nonce alone is not
     // enough.
     const reuse: Step = (next) => {
-      made = disk.openSync(temporary, { create: false });
-      overwriteWithZeros(made, next);
+      created = disk.openSync(temporary, { create: false });
+      overwriteWithZeros(created, next);
     };
     const steps: Step[] = [
       spare === undefined ? create : reuse,
-      (next) => defined(made, 'new segment').write(0, [encodeSegmentHeader(header)], next),
-      (next) => defined(made, 'new segment').sync(next),
+      (next) => defined(created, 'new segment').write(0, [encodeSegmentHeader(header)], next),
+      (next) => defined(created, 'new segment').sync(next),
       (next) => {
         disk.renameSync(temporary, path);
         disk.syncDirectory(directory, next);
@@ -287,12 +287,12 @@ export class SegmentPool {
     runSteps(steps, (error) => {
       if (error === undefined) {
         const { segmentNumber, capacityBytes } = header;
-        const file = defined(made, 'new segment');
+        const file = defined(created, 'new segment');
         done(undefined, { number: segmentNumber, path, file, seed: segmentSeed(header), capacityBytes });
         return;
       }
       try {
-        made?.closeSync();
+        created?.closeSync();
         if (disk.existsSync(temporary)) disk.removeSync(temporary);
       } catch {
         // Report the first error. The next attempt or start removes any leftover file.

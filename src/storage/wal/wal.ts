@@ -12,7 +12,7 @@ import type { LogEntry, LogIndex, RecoveredState, Term } from '../../raft/types.
 import type { StorageEvent } from '../events.js';
 import { BatchEncoder } from './encoder.js';
 import { segmentHeaderBytes, segmentSeed } from './format.js';
-import { WalIndex } from './index-of-entries.js';
+import { WalIndex } from './entry-index.js';
 import { EntryReader, readEntriesSync, type EntriesRequest, type ReadableSegment } from './reader.js';
 import { recoverLog, type ScannedLog, type TornTail } from './recovery.js';
 import {
@@ -22,9 +22,16 @@ import {
   newSegmentHeader,
   type SegmentOptions,
 } from './segments.js';
-import { encodeEntries, unitBytes, WalWriter, type Waiting, type WalStats, type WalUnit } from './writer.js';
+import {
+  encodeEntries,
+  walWriteBytes,
+  WalWriter,
+  type QueuedWrite,
+  type WalStats,
+  type WalWrite,
+} from './writer.js';
 
-export type { WalStats, WalUnit };
+export type { WalStats, WalWrite as WalUnit };
 
 export interface WalOptions extends SegmentOptions {
   readonly clock: Clock;
@@ -71,22 +78,22 @@ export interface LogBase {
 }
 
 /**
- * Synchronously and durably creates a log whose first batch is `unit`. No log may exist yet, and a crash
+ * Synchronously and durably creates a log whose first batch is `write`. No log may exist yet, and a crash
  * leaves either none or a complete one. The log starts after the committed entry `base`, or at index 1 by
  * default. Throws `DISK`.
  */
-export function createWal(options: SegmentOptions, unit: WalUnit, base: LogBase = noBase): void {
+export function createWal(options: SegmentOptions, write: WalWrite, base: LogBase = noBase): void {
   assert(!walExists(options.disk, options.directory), () => `there is a log in ${options.directory} already`);
-  assert(unit.truncateSuffix === undefined, 'a new log has nothing to remove');
+  assert(write.truncateSuffix === undefined, 'a new log has nothing to remove');
   checkSizes(options);
   const header = newSegmentHeader(options, 1);
   const index = new WalIndex(base.index, base.term, base.index, base.term);
   const encoder = new BatchEncoder();
-  const hardState = unit.hardState ?? { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
+  const hardState = write.hardState ?? { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   encoder.begin(segmentSeed(header), 1, 0);
   encoder.segmentStart(base.index, base.term, base.index, base.term);
   encoder.hardState(hardState, 0);
-  encodeEntries(encoder, unit.entries, index, 1, segmentHeaderBytes);
+  encodeEntries(encoder, write.entries, index, 1, segmentHeaderBytes);
   const { lastIndex, lastTerm } = index;
   const commitIndex = Math.max(base.index, Math.min(hardState.commitIndex, lastIndex));
   createFirstSegment(
@@ -132,7 +139,7 @@ export class Wal {
   private readonly index: WalIndex;
   private readonly writer: WalWriter;
   /** Appended, not yet being written. Bounded by the core's limits of uncommitted and in-flight bytes. */
-  private readonly waiting: Waiting[] = [];
+  private readonly waiting: QueuedWrite[] = [];
   /** The newest commit index known; may be above what is written. */
   private knownCommitIndex: LogIndex;
   /** Last entry appended, written or not. */
@@ -159,7 +166,7 @@ export class Wal {
     this.lastAppendMs = options.clock.nowMs();
     const onChange = (): void => this.flush();
     const onSealed = (): void => {
-      this.tellHeldUp();
+      this.notifyDelayed();
       this.flush();
     };
     const onFailure = (error: Error): void => this.fail(error);
@@ -181,7 +188,7 @@ export class Wal {
     return this.logBytes >= this.options.quotaBytes || this.writer.isShortOfSpace;
   }
 
-  /** The size of the old segments kept for recycling. `noteRoom` can release them. */
+  /** The size of the old segments kept for recycling. `setSpaceLow` can release them. */
   get spareBytes(): number {
     return this.writer.pool.spareBytes;
   }
@@ -195,9 +202,9 @@ export class Wal {
    * AssertionError. After a failure or `close`, this does nothing and never calls `done`. `heldUp` is called
    * when an internal WAL write that delayed this one completes.
    */
-  append(unit: WalUnit, done: () => void, heldUp?: () => void): void {
-    if (unit.hardState !== undefined) this.noteCommitIndex(unit.hardState.commitIndex);
-    this.enqueue(unit, undefined, done, heldUp);
+  append(write: WalWrite, done: () => void, heldUp?: () => void): void {
+    if (write.hardState !== undefined) this.noteCommitIndex(write.hardState.commitIndex);
+    this.enqueue(write, undefined, done, heldUp);
   }
 
   /**
@@ -248,8 +255,8 @@ export class Wal {
   }
 
   /** Called periodically. The log keeps no spares while disk space is low, and one while it is idle. */
-  noteRoom(isScarce: boolean): void {
-    if (!this.closing) this.writer.pool.noteRoom(isScarce);
+  setSpaceLow(isLow: boolean): void {
+    if (!this.closing) this.writer.pool.setSpaceLow(isLow);
   }
 
   /** Writes the pending appends, then closes all files. `done` gets any past or new failure. */
@@ -261,9 +268,9 @@ export class Wal {
     this.deferFlush();
   }
 
-  private enqueue(unit: WalUnit, base: Waiting['base'], done: () => void, heldUp?: () => void): void {
+  private enqueue(write: WalWrite, base: QueuedWrite['base'], done: () => void, heldUp?: () => void): void {
     if (this.failure !== undefined || this.closing) return;
-    const { truncateSuffix, entries } = unit;
+    const { truncateSuffix, entries } = write;
     if (truncateSuffix !== undefined) {
       assert(
         truncateSuffix <= this.appendedIndex + 1,
@@ -284,8 +291,8 @@ export class Wal {
         () => `entry ${entry.index} appended where ${this.appendedIndex} is next`,
       );
     }
-    const bytes = unitBytes(unit, base !== undefined);
-    this.waiting.push({ unit, base, commitIndex: this.knownCommitIndex, bytes, done, heldUp });
+    const bytes = walWriteBytes(write, base !== undefined);
+    this.waiting.push({ unit: write, base, commitIndex: this.knownCommitIndex, bytes, done, heldUp });
     this.lastAppendMs = this.options.clock.nowMs();
     if (!this.writer.isBusy) this.deferFlush();
   }
@@ -294,7 +301,7 @@ export class Wal {
   private deferFlush(): void {
     if (this.flushDeferred) return;
     this.flushDeferred = true;
-    this.options.timers.atTurnEnd(() => {
+    this.options.timers.atTickEnd(() => {
       this.flushDeferred = false;
       this.flush();
     });
@@ -315,19 +322,19 @@ export class Wal {
   }
 
   /** A batch is durable. */
-  private synced(batch: readonly Waiting[]): void {
+  private synced(batch: readonly QueuedWrite[]): void {
     let readable = this.index.lastIndex;
-    for (const { unit } of this.waiting)
-      readable = Math.min(readable, (unit.truncateSuffix ?? readable + 1) - 1);
+    for (const { unit: write } of this.waiting)
+      readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
     this.readableIndex = readable;
     this.successorDue = false;
     if (this.idleTimer === undefined) this.armIdleTimer(idleMs);
-    if (batch.every(({ base }) => base !== undefined)) this.tellHeldUp();
+    if (batch.every(({ base }) => base !== undefined)) this.notifyDelayed();
     for (const { done } of batch) done();
     this.flush();
   }
 
-  private tellHeldUp(): void {
+  private notifyDelayed(): void {
     this.waiting.find(({ base }) => base === undefined)?.heldUp?.();
   }
 

@@ -3,19 +3,19 @@
 // its sync returns. This file decides which writes fit in a batch; wal.ts decides when to write.
 
 import { assert } from '../../base/assert.js';
-import { Durations } from '../../base/durations.js';
+import { DurationHistogram } from '../../base/histogram.js';
 import type { Clock } from '../../base/env.js';
 import type { HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { BatchEncoder } from './encoder.js';
 import { commitFrameBytes, frameBytes, segmentHeaderBytes, startFrameBytes } from './format.js';
-import type { WalIndex } from './index-of-entries.js';
+import type { WalIndex } from './entry-index.js';
 import type { ReadableSegment } from './reader.js';
 import type { ScannedLog } from './recovery.js';
 import { SealedSegments } from './sealed.js';
 import { diskFailure, SegmentPool, type PoolOptions, type Segment } from './segments.js';
 
 /** One atomic WAL write. It is applied in this order: hard state, truncation, entries. */
-export interface WalUnit {
+export interface WalWrite {
   readonly hardState?: HardState | undefined;
   /** Remove all entries from this index on, before `entries` are appended. */
   readonly truncateSuffix?: LogIndex | undefined;
@@ -23,13 +23,13 @@ export interface WalUnit {
 }
 
 /** A queued WAL write. */
-export interface Waiting {
-  readonly unit: WalUnit;
+export interface QueuedWrite {
+  readonly unit: WalWrite;
   /** If set, the log's new base: it starts after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term } | undefined;
   /** The latest commit index known when the write was queued. */
   readonly commitIndex: LogIndex;
-  /** The size of its frames (`unitBytes`). */
+  /** The size of its frames (`walWriteBytes`). */
   readonly bytes: number;
   readonly done: () => void;
   /** Called when an internal WAL write ahead of this one becomes durable. */
@@ -48,14 +48,14 @@ export interface WalStats {
   readonly bytesWritten: number;
   readonly entriesWritten: number;
   /** The duration of each write together with its sync. */
-  readonly syncTimes: Durations;
+  readonly syncTimes: DurationHistogram;
 }
 
 /** The size limit of a batch. A single larger write gets its own batch. */
 const batchBytesMax = 4 * 1024 * 1024;
 
 export class WalWriter {
-  readonly stats = { syncs: 0, bytesWritten: 0, entriesWritten: 0, syncTimes: new Durations() };
+  readonly stats = { syncs: 0, bytesWritten: 0, entriesWritten: 0, syncTimes: new DurationHistogram() };
   readonly index: WalIndex;
   readonly sealed: SealedSegments;
   readonly pool: SegmentPool;
@@ -75,7 +75,7 @@ export class WalWriter {
   /** A write or sync is under way. */
   private busy = false;
   /** The last batch is not empty. Until another follows, corruption in it would look like a torn write. */
-  private lastHoldsUnits: boolean;
+  private lastBatchHasWrites: boolean;
   /** Set after a failure. Nothing more is written. */
   private stopped = false;
 
@@ -88,7 +88,7 @@ export class WalWriter {
     this.chain = scanned.chain;
     this.hardState = scanned.hardState;
     this.commitIndex = scanned.hardState.commitIndex;
-    this.lastHoldsUnits = !scanned.lastBatchEmpty;
+    this.lastBatchHasWrites = !scanned.lastBatchEmpty;
     const fail = (error: Error): void => this.fail(error);
     const nextNumber = (scanned.ready.at(-1) ?? scanned.active).number + 1;
     this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.ready, nextNumber);
@@ -102,7 +102,7 @@ export class WalWriter {
 
   /** Whether the last batch could still be mistaken for a torn write. */
   get needsSuccessor(): boolean {
-    return this.lastHoldsUnits;
+    return this.lastBatchHasWrites;
   }
 
   get writtenCommitIndex(): LogIndex {
@@ -128,7 +128,11 @@ export class WalWriter {
    * for the next segment; `onSealed` or `onChange` then signals when to call again. Must not be called while
    * busy.
    */
-  start(waiting: Waiting[], commitIndex: LogIndex, synced: (batch: readonly Waiting[]) => void): boolean {
+  start(
+    waiting: QueuedWrite[],
+    commitIndex: LogIndex,
+    synced: (batch: readonly QueuedWrite[]) => void,
+  ): boolean {
     assert(!this.busy, 'a batch is being written already');
     if (this.stopped) return false;
     this.active ??= this.takeSegment();
@@ -137,8 +141,8 @@ export class WalWriter {
     const isFresh = this.offset === segmentHeaderBytes;
     const startBytes = isFresh ? startFrameBytes + hardStateBytes(this.hardState) : 0;
     // Reserve space for this batch's commit frame and for the one that seals the segment.
-    const room = active.capacityBytes - this.offset - startBytes - 2 * commitFrameBytes;
-    const count = countFitting(waiting, room, isFresh);
+    const freeBytes = active.capacityBytes - this.offset - startBytes - 2 * commitFrameBytes;
+    const count = countFitting(waiting, freeBytes, isFresh);
     if (count === undefined) {
       // A seal promises that the next segment exists, so that its loss can be detected.
       if (!this.pool.hasReady) return false;
@@ -170,9 +174,9 @@ export class WalWriter {
   private writeBatch(
     active: Segment,
     isFresh: boolean,
-    batch: readonly Waiting[],
+    batch: readonly QueuedWrite[],
     knownCommitIndex: LogIndex,
-    synced: (batch: readonly Waiting[]) => void,
+    synced: (batch: readonly QueuedWrite[]) => void,
   ): void {
     const { encoder, index } = this;
     encoder.begin(active.seed, this.sequence + 1, this.chain);
@@ -183,35 +187,35 @@ export class WalWriter {
     }
     let entries = 0;
     for (const waiting of batch) {
-      this.encodeUnit(waiting, active.number);
+      this.encodeWrite(waiting, active.number);
       entries += waiting.unit.entries.length;
     }
     const commitIndex = batch.at(-1)?.commitIndex ?? knownCommitIndex;
-    this.lastHoldsUnits = batch.length > 0;
+    this.lastBatchHasWrites = batch.length > 0;
     this.write(active, commitIndex, false, () => {
       this.stats.entriesWritten += entries;
       synced(batch);
     });
   }
 
-  private encodeUnit({ unit, base }: Waiting, segmentNumber: number): void {
+  private encodeWrite({ unit: write, base }: QueuedWrite, segmentNumber: number): void {
     const { encoder, index } = this;
-    if (unit.hardState !== undefined) {
-      const { currentTerm } = unit.hardState;
+    if (write.hardState !== undefined) {
+      const { currentTerm } = write.hardState;
       assert(currentTerm >= this.hardState.currentTerm, () => `the term goes back to ${currentTerm}`);
-      encoder.hardState(unit.hardState, this.commitIndex);
-      this.hardState = unit.hardState;
+      encoder.hardState(write.hardState, this.commitIndex);
+      this.hardState = write.hardState;
     }
-    if (unit.truncateSuffix !== undefined) {
-      const problem = index.problemOfTruncateSuffix(unit.truncateSuffix, this.commitIndex);
+    if (write.truncateSuffix !== undefined) {
+      const problem = index.checkTruncateSuffix(write.truncateSuffix, this.commitIndex);
       assert(problem === undefined, problem ?? '');
-      index.truncateSuffix(unit.truncateSuffix);
-      encoder.truncateSuffix(unit.truncateSuffix);
+      index.truncateSuffix(write.truncateSuffix);
+      encoder.truncateSuffix(write.truncateSuffix);
     }
-    encodeEntries(encoder, unit.entries, index, segmentNumber, this.offset);
+    encodeEntries(encoder, write.entries, index, segmentNumber, this.offset);
     if (base !== undefined && base.index > index.baseIndex) {
       index.recordBase(base.index, base.term);
-      const problem = index.forgetBelowBase();
+      const problem = index.dropBelowBase();
       assert(problem === undefined, problem ?? '');
       encoder.truncatePrefix(base.index, base.term);
     }
@@ -220,7 +224,7 @@ export class WalWriter {
   /** Seals the segment with an empty batch. The next batch goes into the next segment. */
   private seal(active: Segment): void {
     this.encoder.begin(active.seed, this.sequence + 1, this.chain);
-    this.lastHoldsUnits = false;
+    this.lastBatchHasWrites = false;
     this.write(active, this.commitIndex, true, () => {
       const { number, path, seed } = active;
       const fileBytes = Math.max(active.capacityBytes, this.offset);
@@ -289,11 +293,11 @@ export class WalWriter {
 }
 
 /** The encoded size of a WAL write. */
-export function unitBytes(unit: WalUnit, hasBase: boolean): number {
+export function walWriteBytes(write: WalWrite, hasBase: boolean): number {
   let bytes = hasBase ? frameBytes(0) : 0;
-  if (unit.truncateSuffix !== undefined) bytes += frameBytes(0);
-  if (unit.hardState !== undefined) bytes += hardStateBytes(unit.hardState);
-  for (const entry of unit.entries) bytes += frameBytes(entry.payload.length);
+  if (write.truncateSuffix !== undefined) bytes += frameBytes(0);
+  if (write.hardState !== undefined) bytes += hardStateBytes(write.hardState);
+  for (const entry of write.entries) bytes += frameBytes(entry.payload.length);
   return bytes;
 }
 
@@ -306,7 +310,7 @@ export function encodeEntries(
   batchOffset: number,
 ): void {
   for (const entry of entries) {
-    const problem = index.problemOfEntry(entry.index, entry.term);
+    const problem = index.checkEntry(entry.index, entry.term);
     assert(problem === undefined, problem ?? '');
     index.appendEntry(
       entry.index,
@@ -327,15 +331,19 @@ function hardStateBytes(hardState: HardState): number {
  * How many writes fit in the next batch, or `undefined` if the segment must be sealed first. An empty segment
  * accepts a write of any size.
  */
-function countFitting(waiting: readonly Waiting[], room: number, isFresh: boolean): number | undefined {
+function countFitting(
+  waiting: readonly QueuedWrite[],
+  freeBytes: number,
+  isFresh: boolean,
+): number | undefined {
   let bytes = 0;
   let count = 0;
-  for (const unit of waiting) {
-    const fits = bytes + unit.bytes <= Math.min(room, batchBytesMax);
-    const goesAlone = count === 0 && (isFresh || unit.bytes <= room);
+  for (const write of waiting) {
+    const fits = bytes + write.bytes <= Math.min(freeBytes, batchBytesMax);
+    const goesAlone = count === 0 && (isFresh || write.bytes <= freeBytes);
     if (!fits && !goesAlone) break;
-    bytes += unit.bytes;
+    bytes += write.bytes;
     count++;
   }
-  return count === 0 && (waiting.length > 0 || room < 0) ? undefined : count;
+  return count === 0 && (waiting.length > 0 || freeBytes < 0) ? undefined : count;
 }

@@ -1,6 +1,6 @@
 // Read consistency levels and their wire encoding.
 
-import { refuse, uintAt } from '../checks.js';
+import { rejectField, uintAt } from '../checks.js';
 import type { Field } from '../fields.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
@@ -43,7 +43,7 @@ export const consistency: Field<Consistency> = {
     if (Array.isArray(given) && given.length === 2 && given[0] === numbers.bounded) {
       return { kind: 'bounded', maxStalenessMs: uintAt(given, 1, `${name}, maxStalenessMs`) };
     }
-    return refuse(position, name, 'the number of a consistency', given);
+    return rejectField(position, name, 'the number of a consistency', given);
   },
 };
 
@@ -56,6 +56,6 @@ export function writeConsistency(into: MessageWriter, level: Consistency): void 
 /** `bounded` is rare and falls back to the generic decoder. */
 export function readConsistency(from: MessageReader): Consistency {
   const level = levels[from.uint()];
-  if (level === undefined) from.odd();
+  if (level === undefined) from.fallBack();
   return level ?? linearizable;
 }

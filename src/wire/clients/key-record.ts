@@ -62,7 +62,7 @@ export function writeRecord(into: MessageWriter, record: KeyRecord | undefined):
 
 export function readRecord(from: MessageReader): KeyRecord | undefined {
   if (from.isNil()) return undefined;
-  if (from.array() !== keyRecord.width) from.odd();
+  if (from.array() !== keyRecord.width) from.fallBack();
   return {
     key: from.byteString(kvLimits.keyBytesMax, 1),
     value: from.binary(kvLimits.valueBytesMax),

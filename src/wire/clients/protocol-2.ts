@@ -19,7 +19,7 @@ const requestsMax = 4_096;
 /** Stands in for the ids of the node and the cluster. */
 const placeholderId = 'incompatible';
 
-export const protocol2Refusal: string = protocolMismatch(
+export const protocol2Rejection: string = protocolMismatch(
   ownVersions,
   { protocolMin: version, protocolMax: version },
   'this node',
@@ -45,12 +45,12 @@ export function isProtocol2Hello(message: Uint8Array): boolean {
 }
 
 /** The messages that respond to `message`. Throws `PROTOCOL` if it is malformed. */
-export function refuseProtocol2(message: Uint8Array): Uint8Array[] {
+export function rejectProtocol2(message: Uint8Array): Uint8Array[] {
   const responses = unpackArray(message)
     .slice(0, requestsMax)
     .flatMap((frame) => {
       if (!Array.isArray(frame) || typeof frame[1] !== 'number')
-        throw new KvorumError('PROTOCOL', protocol2Refusal);
+        throw new KvorumError('PROTOCOL', protocol2Rejection);
       return frame[0] === requestFrames.cancel ? [] : [responseTo(frame, frame[1])];
     });
   return responses.length === 0 ? [] : packMessages(responses);
@@ -67,7 +67,7 @@ function responseTo(frame: WireArray, requestId: number): WireFrame {
     responseFrames.error,
     requestId,
     isConnectProbe(frame) ? 'ABORTED' : 'PROTOCOL',
-    protocol2Refusal,
+    protocol2Rejection,
     outcomeNone,
   ];
 }

@@ -21,8 +21,8 @@ export type OutgoingFrame = Exclude<ClientFrame, WriteRequest> | OutgoingWrite;
 
 const outgoing: FrameEncoder<OutgoingFrame> = {
   encode: (frame) => codec.encode(frame.kind === 'write' ? withBytes(frame) : frame),
-  writeDirectly: (into, frame) => {
-    if (frame.kind !== 'write') return codec.writeDirectly(into, frame);
+  writeFast: (into, frame) => {
+    if (frame.kind !== 'write') return codec.writeFast(into, frame);
     into.array(clientFrames.write.arity);
     into.uint(clientFrames.write.number);
     into.uint(frame.requestId);

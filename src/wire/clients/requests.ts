@@ -1,5 +1,5 @@
 // Declares the frames that a client sends to a node. Every request starts with its `requestId`. The responses
-// are declared in `answers.ts`.
+// are declared in `responses.ts`.
 
 import { kvLimits } from '../../kv/commands.js';
 import {
@@ -15,9 +15,9 @@ import {
   positive,
   rangeBound,
   uint,
-  word,
+  enumOf,
 } from '../fields.js';
-import { directly, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { withFastPath, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
 
@@ -45,7 +45,7 @@ const clientHello = hello(1, {
 });
 export type ClientHello = FrameOf<typeof clientHello>;
 
-const write = directly(
+const write = withFastPath(
   frame(2, 'write', {
     ...timed,
     /** An encoded `ClientCommand`, appended to the log verbatim. */
@@ -65,7 +65,7 @@ const write = directly(
 );
 export type WriteRequest = FrameOf<typeof write>;
 
-const get = directly(
+const get = withFastPath(
   frame(3, 'get', { ...read, key }),
   (into, given) => {
     into.uint(given.requestId);
@@ -200,7 +200,7 @@ export type MembersRequest = FrameOf<typeof members>;
 /** Asks the leader to change one member. It responds once the change is in effect, even if it already was. */
 const changeMember = frame(20, 'changeMember', {
   ...timed,
-  change: word({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
+  change: enumOf({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
   nodeId,
   /** For `replace`: the replacement. */
   by: optional(nodeId),
@@ -209,7 +209,7 @@ const changeMember = frame(20, 'changeMember', {
 });
 export type ChangeMemberRequest = FrameOf<typeof changeMember>;
 
-/** Asks the leader to add a node that has no cluster yet (server/members/introduction.ts). */
+/** Asks the leader to add a node that has no cluster yet (server/members/join-handshake.ts). */
 const join = frame(21, 'join', {
   ...timed,
   name: nodeId,

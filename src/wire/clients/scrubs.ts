@@ -3,7 +3,7 @@
 // the connection. Its argument is empty.
 
 import { packValue, unpackArray } from '../codec.js';
-import { count, text, word } from '../fields.js';
+import { count, text, enumOf } from '../fields.js';
 import { frame, type FrameOf } from '../frame.js';
 
 export const scrubTopic = 'scrub';
@@ -13,7 +13,7 @@ const problemLengthMax = 1_000;
 
 const scrubReport = frame(1, 'scrub', {
   /** `waiting`: for a scrub that began before the request. `intact` and `corrupt` end the stream. */
-  state: word({ waiting: 0, running: 1, intact: 2, corrupt: 3 }),
+  state: enumOf({ waiting: 0, running: 1, intact: 2, corrupt: 3 }),
   verifiedBytes: count,
   /** What is corrupt, with its file; empty in every other state. */
   problem: text(problemLengthMax),

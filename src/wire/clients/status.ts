@@ -3,7 +3,7 @@
 import { hexAt, listAt, uintAt } from '../checks.js';
 import { memberRole } from '../commands/members.js';
 import { arrayOf, ascii, boolean, clusterIdOrEmpty, count, hex, listOf, message } from '../fields.js';
-import { nodeId, optional, row, word } from '../fields.js';
+import { nodeId, optional, row, enumOf } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
@@ -28,7 +28,7 @@ const statusFields = {
   /** Empty until the cluster is bootstrapped. */
   clusterId: clusterIdOrEmpty,
   nodeId,
-  role: word({ leader: 0, follower: 1, candidate: 2, precandidate: 3, recovering: 4, forming: 5 }),
+  role: enumOf({ leader: 0, follower: 1, candidate: 2, precandidate: 3, recovering: 4, forming: 5 }),
   /** The current leader, which may be this node; `undefined` if unknown. */
   leaderId: optional(nodeId),
   term: count,
@@ -56,7 +56,7 @@ const statusFields = {
    * waiting for the other members. `catchingUp`: it receives entries but does not vote yet. `running`: normal
    * operation.
    */
-  state: word({ forming: 0, recovering: 1, catchingUp: 2, running: 3 }),
+  state: enumOf({ forming: 0, recovering: 1, catchingUp: 2, running: 3 }),
   /** The cluster's format level; 0 until the node belongs to a bootstrapped cluster. */
   formatLevel: count,
   /** The highest format level that the node supports. */

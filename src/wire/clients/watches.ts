@@ -18,10 +18,10 @@ import {
   row,
   uint,
   value,
-  word,
+  enumOf,
   type ValuesOf,
 } from '../fields.js';
-import { directly, frame, frameCodec, type FrameOf, type FrameTable } from '../frame.js';
+import { withFastPath, frame, frameCodec, type FrameOf, type FrameTable } from '../frame.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 import { decodeMessage, encodeMessage } from '../messages.js';
@@ -38,11 +38,11 @@ const watchRequest = frame(1, 'watch', {
    * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
    * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
    */
-  from: word({ now: 0, place: 1, current: 2 }),
+  from: enumOf({ now: 0, place: 1, current: 2 }),
   revision: count,
   sub: uint(subMax),
   /** Which changes to deliver. */
-  only: word({ all: 0, puts: 1, deletes: 2 }),
+  only: enumOf({ all: 0, puts: 1, deletes: 2 }),
   /** Send empty values. */
   keysOnly: boolean,
   /** Include the key's previous record with each change. */
@@ -82,7 +82,7 @@ export type WatchedChange = ValuesOf<typeof watchedChange>;
 const changeRow = row('change', watchedChange);
 
 /** The changes that one revision made to the watched keys. */
-const changes = directly(
+const changes = withFastPath(
   frame(2, 'changes', {
     revision: positive,
     /** The next frame has further changes of this revision. */
@@ -116,8 +116,9 @@ function writeChange(into: MessageWriter, change: WatchedChange): void {
 function readChanges(from: MessageReader): WatchedChange[] {
   const positions = from.array();
   const found: WatchedChange[] = [];
-  if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width) from.odd();
-  for (let left = positions; left > 0 && !from.isOdd; left -= changeRow.width) {
+  if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width)
+    from.fallBack();
+  for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.width) {
     found.push({
       key: from.byteString(kvLimits.keyBytesMax, 1),
       value: from.binary(kvLimits.valueBytesMax),
@@ -135,13 +136,13 @@ function readChanges(from: MessageReader): WatchedChange[] {
  * A progress notification: all changes through `revision` have been delivered, even if it touched no watched
  * key. It is sent periodically, so silence indicates a failure.
  */
-const mark = frame(3, 'mark', {
+const progress = frame(3, 'mark', {
   revision: count,
   /**
    * `live`: the watch is up to date with this node. `catchingUp`: more changes follow. `stalled`: the node
    * cannot determine the latest revision.
    */
-  state: word({ live: 0, catchingUp: 1, stalled: 2 }),
+  state: enumOf({ live: 0, catchingUp: 1, stalled: 2 }),
 });
 
 /**
@@ -151,7 +152,7 @@ const mark = frame(3, 'mark', {
 const resync = frame(4, 'resync', {
   revision: count,
   /** `current`: the watcher requested it. `compacted`: undelivered changes were compacted. */
-  reason: word({ current: 0, compacted: 1 }),
+  reason: enumOf({ current: 0, compacted: 1 }),
 });
 
 const entries = frame(5, 'entries', {
@@ -163,14 +164,14 @@ const entries = frame(5, 'entries', {
 export type WatchFrame =
   | FrameOf<typeof begun>
   | FrameOf<typeof changes>
-  | FrameOf<typeof mark>
+  | FrameOf<typeof progress>
   | FrameOf<typeof resync>
   | FrameOf<typeof entries>;
 
 export const watchFrames = {
   begun,
   changes,
-  mark,
+  mark: progress,
   resync,
   entries,
 } as const satisfies FrameTable<WatchFrame>;

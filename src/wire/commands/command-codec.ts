@@ -11,21 +11,21 @@ import {
   type ClientOperation,
   type Command,
   type Guard,
-  type IdStamp,
+  type IdSessionHeader,
   type LeaderCommand,
   type PrincipalName,
-  type SessionStamp,
-  type SlotStamp,
+  type SessionHeader,
+  type SlotSessionHeader,
 } from '../../kv/commands.js';
-import type { LaterPart, LevelledKind } from '../../kv/format-level.js';
+import type { CommandFeature, LevelledKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
 import {
   byNumber,
-  checkRoom,
+  checkAvailable,
   checkUint,
   littleWordAt,
   malformed,
-  newFindings,
+  newCommandFeatures,
   readText,
   readUint,
   repeatedTextReader,
@@ -33,7 +33,7 @@ import {
   writeUint,
   writeUint32,
   type Codec,
-  type Findings,
+  type CommandFeatures,
 } from './layout.js';
 import { checkKey, tooLarge } from './keys.js';
 import { operationCodecs } from './operations.js';
@@ -168,7 +168,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 export function readCommand(bytes: Buffer, at: number, end: number, principal?: PrincipalName): Command {
   const kind = checkCommand(bytes, at, end);
   const isGuarded = hasGuard(bytes, at);
-  if (!isOfClient(bytes, at)) {
+  if (!isClientCommand(bytes, at)) {
     return leaderCodecs[kind as LeaderCommand['kind']].read(bytes, at + 1);
   }
   const numberAt = isGuarded ? guardEnd(bytes, at + operationAt) : at + operationAt;
@@ -178,7 +178,7 @@ export function readCommand(bytes: Buffer, at: number, end: number, principal?: 
     numberAt + operationHeaderBytes,
     flags,
   );
-  const session = hasSlot(bytes, at) ? readSlotStamp(bytes, at) : readIdStamp(bytes, at);
+  const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationAt) : undefined;
   return clientCommand(session, operation, guard, principal);
 }
@@ -198,15 +198,15 @@ export function checkCommand(
   bytes: Buffer,
   at: number,
   end: number,
-  found: Findings = newFindings(),
-): Exclude<LevelledKind, LaterPart> {
-  checkRoom(at, 1, end);
-  if (!isOfClient(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
+  found: CommandFeatures = newCommandFeatures(),
+): Exclude<LevelledKind, CommandFeature> {
+  checkAvailable(at, 1, end);
+  if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
   found.isGuarded = hasGuard(bytes, at);
   found.isBySlot = hasSlot(bytes, at);
   const operation = found.isGuarded ? checkGuard(bytes, at + operationAt, end) : at + operationAt;
   const fields = operation + operationHeaderBytes;
-  checkRoom(at, fields - at, end);
+  checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`${bytes[operation]} is not the number of an operation`);
   if (found.isBySlot) {
@@ -224,7 +224,7 @@ export function checkCommand(
 }
 
 /** Whether the validated command at `at` is a client command. */
-export function isOfClient(bytes: Buffer, at: number): boolean {
+export function isClientCommand(bytes: Buffer, at: number): boolean {
   return bytes[at] === clientNumber || bytes[at] === guardedNumber || hasSlot(bytes, at);
 }
 
@@ -258,11 +258,11 @@ function writeGuard(into: Buffer, at: number, { key, createRevision }: Guard): v
 
 /** Returns the offset after the guard. */
 function checkGuard(bytes: Buffer, at: number, end: number): number {
-  checkRoom(at, guardBytes, end);
+  checkAvailable(at, guardBytes, end);
   checkUint(bytes, at, 'createRevision of the guard', 1);
   const keyBytes = bytes.readUInt16LE(at + uintBytes);
   checkKey(keyBytes);
-  checkRoom(at, guardBytes + keyBytes, end);
+  checkAvailable(at, guardBytes + keyBytes, end);
   return guardEnd(bytes, at);
 }
 
@@ -275,7 +275,7 @@ function readGuard(bytes: Buffer, at: number): Guard {
 }
 
 /** Writes the command number and the session header, which precede the guard or operation. */
-function writeSession(into: Buffer, at: number, session: SessionStamp, isGuarded: boolean): void {
+function writeSession(into: Buffer, at: number, session: SessionHeader, isGuarded: boolean): void {
   if (isBySlot(session)) {
     into[at] = isGuarded ? guardedSlotNumber : slotNumber;
     writeUint32(into, at + slotAt, session.slot);
@@ -292,7 +292,7 @@ function writeSession(into: Buffer, at: number, session: SessionStamp, isGuarded
   writeUint(into, at + acknowledgedAt, session.acknowledgedThrough);
 }
 
-function readSlotStamp(bytes: Buffer, at: number): SlotStamp {
+function readSlotHeader(bytes: Buffer, at: number): SlotSessionHeader {
   return {
     slot: littleWordAt(bytes, at + slotAt),
     epochIndex: readUint(bytes, at + epochIndexAt),
@@ -304,7 +304,7 @@ function readSlotStamp(bytes: Buffer, at: number): SlotStamp {
   };
 }
 
-function readIdStamp(bytes: Buffer, at: number): IdStamp {
+function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   return {
     sessionId: readSessionId(bytes, at + sessionIdAt, at + createdAt),
     createdClusterTimeMs: readUint(bytes, at + createdAt),

@@ -8,8 +8,8 @@ import { checkKnownLevel, type Software } from '../../kv/format-level.js';
 import { commandBytesMax, commandHeaderBytes, entryHeaderBytes, entryLimits } from '../limits.js';
 import { checkCommand, raisedLevelAt } from './command-codec.js';
 import { isTime } from './entry-codec.js';
-import { newFindings, type Findings } from './layout.js';
-import { checkStamp } from './stamp.js';
+import { newCommandFeatures, type CommandFeatures } from './layout.js';
+import { checkPrincipalTag } from './principal.js';
 
 /**
  * Throws `FORMAT` if the entry or one of its commands has a format level that this software does not support.
@@ -28,27 +28,27 @@ export function checkEntryPayload(payload: Uint8Array, software: Software): void
   if (count > entryLimits.commandsMax) malformed(`${count} commands are over the limit`, 17);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
-    const stampAt = offset + commandHeaderBytes;
-    if (stampAt > length) malformed(`it is truncated before command ${i}`, offset);
+    const tagAt = offset + commandHeaderBytes;
+    if (tagAt > length) malformed(`it is truncated before command ${i}`, offset);
     const bytes = buffer.readUInt32LE(offset);
-    const start = stampAt + (buffer[offset + 4] as number);
+    const start = tagAt + (buffer[offset + 4] as number);
     if (bytes > commandBytesMax) malformed(`command ${i} has ${bytes} bytes, over the limit`, offset);
     if (start + bytes > length) malformed(`it is truncated inside command ${i}`, offset);
-    checkLevelled(buffer, start, start + bytes, level, software);
-    if (start > stampAt) checkStampAt(buffer, stampAt, start, level, software);
+    checkCommandLevel(buffer, start, start + bytes, level, software);
+    if (start > tagAt) checkPrincipalTagAt(buffer, tagAt, start, level, software);
     offset = start + bytes;
   }
   if (offset !== length) malformed(`${length - offset} bytes too many`, offset);
 }
 
-function checkLevelled(
+function checkCommandLevel(
   payload: Buffer,
   start: number,
   end: number,
   entryLevel: number,
   software: Software,
 ): void {
-  const found = newFindings();
+  const found = newCommandFeatures();
   const kind = kindAt(payload, start, end, found);
   const { commandLevels } = software;
   let level = commandLevels[kind];
@@ -69,16 +69,16 @@ function kindAt(
   payload: Buffer,
   start: number,
   end: number,
-  found: Findings,
+  found: CommandFeatures,
 ): ReturnType<typeof checkCommand> {
   try {
     return checkCommand(payload, start, end, found);
   } catch (error) {
-    return refuse(error, start);
+    return reject(error, start);
   }
 }
 
-function checkStampAt(
+function checkPrincipalTagAt(
   payload: Buffer,
   at: number,
   end: number,
@@ -86,14 +86,14 @@ function checkStampAt(
   software: Software,
 ): void {
   try {
-    checkStamp(payload, at, end, entryLevel, software);
+    checkPrincipalTag(payload, at, end, entryLevel, software);
   } catch (error) {
-    refuse(error, at);
+    reject(error, at);
   }
 }
 
 /** Rethrows a command's error with its offset in the payload. */
-function refuse(error: unknown, offset: number): never {
+function reject(error: unknown, offset: number): never {
   if (!KvorumError.is(error)) throw error;
   return malformed(error.message, offset);
 }

@@ -3,7 +3,7 @@
 // little-endian.
 //
 //   batch:    u8 formatLevel, f64 clusterTimeMs, f64 wallTimeMs, u32 count, then the commands
-//   command:  u32 length of the command, u8 length of the principal tag, the tag (stamp.ts), the command
+//   command:  u32 length of the command, u8 length of the principal tag, the tag (principal.ts), the command
 //
 // The leader adds the principal tag and leaves the client's bytes unchanged.
 
@@ -21,15 +21,15 @@ import {
   commandHeaderBytes,
   entryLimits,
   fieldLimits,
-  stampBytesMax,
+  principalTagBytesMax,
 } from '../limits.js';
 import { describe, type WireValue } from '../values.js';
 import { readCommand } from './command-codec.js';
 import { tooLarge } from './keys.js';
-import { checkStamp, readStamp, stampBytes, writeStamp } from './stamp.js';
+import { checkPrincipalTag, readPrincipalTag, principalTagBytes, writePrincipalTag } from './principal.js';
 
 /** The record's format version for a restored cluster and for any other. */
-const formationFormatVersions = { restored: 3, plain: 2 } as const;
+const bootstrapFormatVersions = { restored: 3, plain: 2 } as const;
 
 export interface EntryContent {
   /** The format level that a reader must support. */
@@ -38,7 +38,7 @@ export interface EntryContent {
   readonly commands: Command[];
 }
 
-export interface FormationMember {
+export interface FoundingMember {
   readonly nodeId: NodeId;
   /** Identifies the node's data directory at bootstrap; 32 hexadecimal digits. */
   readonly instanceId: string;
@@ -47,9 +47,9 @@ export interface FormationMember {
 }
 
 /** The bootstrap record, entry 1 of every log: the cluster's id and its founding members. */
-export interface Formation {
+export interface BootstrapRecord {
   readonly clusterId: string;
-  readonly members: readonly FormationMember[];
+  readonly members: readonly FoundingMember[];
   /** The initial format level, which every founding member supported. At least 1. */
   readonly formatLevel: number;
   /** The clusters that this one was restored from, newest last; absent if there are none. */
@@ -69,12 +69,11 @@ export function encodeEntryPayload(
 ): Uint8Array {
   let commandBytes = 0;
   for (const command of commands) commandBytes += command.length;
-  const stampsBytes = principals === undefined ? 0 : bytesOfStamps(principals);
-  const bytesMax = commands.length > 1 ? entryLimits.bytesMax - stampsBytes : commandBytesMax;
+  const tagBytes = principals === undefined ? 0 : totalTagBytes(principals);
+  const bytesMax = commands.length > 1 ? entryLimits.bytesMax - tagBytes : commandBytesMax;
   assert(
     commands.length <= entryLimits.commandsMax && commandBytes <= bytesMax,
-    () =>
-      `an entry of ${commands.length} commands and ${commandBytes + stampsBytes} bytes is over its limits`,
+    () => `an entry of ${commands.length} commands and ${commandBytes + tagBytes} bytes is over its limits`,
   );
   assert(
     isTime(times.clusterTimeMs) && isTime(times.wallTimeMs),
@@ -84,7 +83,7 @@ export function encodeEntryPayload(
   assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
   // Avoid Buffer's shared pool: entries stay cached for a long time and would pin it.
   const payload = Buffer.allocUnsafeSlow(
-    entryHeaderBytes + commands.length * commandHeaderBytes + stampsBytes + commandBytes,
+    entryHeaderBytes + commands.length * commandHeaderBytes + tagBytes + commandBytes,
   );
   payload[0] = level;
   payload.writeDoubleLE(times.clusterTimeMs, 1);
@@ -95,19 +94,19 @@ export function encodeEntryPayload(
     const command = commands[i] as Uint8Array;
     const principal = principals?.[i];
     payload.writeUInt32LE(command.length, offset);
-    payload[offset + 4] = stampBytes(principal);
-    const start = writeStamp(payload, offset + commandHeaderBytes, principal);
+    payload[offset + 4] = principalTagBytes(principal);
+    const start = writePrincipalTag(payload, offset + commandHeaderBytes, principal);
     payload.set(command, start);
     offset = start + command.length;
   }
   return payload;
 }
 
-function bytesOfStamps(principals: readonly (PrincipalName | undefined)[]): number {
+function totalTagBytes(principals: readonly (PrincipalName | undefined)[]): number {
   let sum = 0;
   for (const principal of principals) {
-    const bytes = stampBytes(principal);
-    if (bytes === 1 || bytes > stampBytesMax)
+    const bytes = principalTagBytes(principal);
+    if (bytes === 1 || bytes > principalTagBytesMax)
       assert(false, `a principal tag of ${bytes} bytes is outside its limits`);
     sum += bytes;
   }
@@ -164,11 +163,11 @@ export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
 }
 
 /** Encodes entry 1. The caller must validate the members, because every decoder rejects invalid ones. */
-export function encodeFormation(formation: Formation): Uint8Array {
+export function encodeBootstrap(bootstrap: BootstrapRecord): Uint8Array {
   const members: WireValue[] = [];
-  for (const member of formation.members) members.push(member.nodeId, member.instanceId, member.address);
-  const { clusterId, formatLevel, earlierIds } = formation;
-  const { restored, plain } = formationFormatVersions;
+  for (const member of bootstrap.members) members.push(member.nodeId, member.instanceId, member.address);
+  const { clusterId, formatLevel, earlierIds } = bootstrap;
+  const { restored, plain } = bootstrapFormatVersions;
   return packValue(
     earlierIds === undefined
       ? [plain, clusterId, members, formatLevel]
@@ -177,32 +176,32 @@ export function encodeFormation(formation: Formation): Uint8Array {
 }
 
 /** Throws `CORRUPT`, with location and reason, for an invalid bootstrap record or a newer format. */
-export function decodeFormation(payload: Uint8Array): Formation {
+export function decodeBootstrap(payload: Uint8Array): BootstrapRecord {
   if (payload.length > entryLimits.formationBytesMax) {
-    throw corruptFormation(`${payload.length} bytes are over the limit of ${entryLimits.formationBytesMax}`);
+    throw corruptBootstrap(`${payload.length} bytes are over the limit of ${entryLimits.formationBytesMax}`);
   }
   try {
-    return readFormation(payload);
+    return readBootstrap(payload);
   } catch (error) {
     if (!KvorumError.is(error, 'PROTOCOL')) throw error;
-    throw corruptFormation(error.message, error);
+    throw corruptBootstrap(error.message, error);
   }
 }
 
-function readFormation(payload: Uint8Array): Formation {
+function readBootstrap(payload: Uint8Array): BootstrapRecord {
   const positions = unpackArray(payload);
   const version = positions[0];
-  if (typeof version !== 'number') throw corruptFormation(`its version is ${describe(version)}`);
-  const { restored, plain } = formationFormatVersions;
+  if (typeof version !== 'number') throw corruptBootstrap(`its version is ${describe(version)}`);
+  const { restored, plain } = bootstrapFormatVersions;
   if (version !== restored && version !== plain) throw unknownVersion(version);
   checkArity(positions, version === restored ? 5 : 4, 'formation');
   const clusterId = asciiAt(positions, 1, 'clusterId', fieldLimits.clusterIdLengthMax);
   const list = listAt(positions, 2, 'members', 3, fieldLimits.membersMax);
-  const members: FormationMember[] = [];
+  const members: FoundingMember[] = [];
   const seen = new Set<NodeId>();
   for (let i = 0; i < list.length; i += 3) {
     const nodeId = nodeIdAt(list, i, 'member, nodeId');
-    if (seen.has(nodeId)) throw corruptFormation(`member ${nodeId} is listed twice`);
+    if (seen.has(nodeId)) throw corruptBootstrap(`member ${nodeId} is listed twice`);
     seen.add(nodeId);
     const instanceId = hexAt(list, i + 1, 'member, instanceId', 32);
     members.push({
@@ -211,7 +210,7 @@ function readFormation(payload: Uint8Array): Formation {
       address: asciiAt(list, i + 2, 'address', fieldLimits.addressLengthMax),
     });
   }
-  if (members.length === 0) throw corruptFormation('it has no members');
+  if (members.length === 0) throw corruptBootstrap('it has no members');
   const formatLevel = uintAt(positions, 3, 'formatLevel', fieldLimits.formatLevelMax, 1);
   if (version === plain) return { clusterId, members, formatLevel };
   const earlier = arrayAt(positions, 4, 'earlierIds', fieldLimits.earlierClustersMax);
@@ -228,10 +227,10 @@ function readLoggedCommand(
   software: Pick<Software, 'commandLevels'>,
 ): Command {
   if (end - start > commandBytesMax) throw tooLarge('command', end - start, commandBytesMax);
-  const stampAt = offset + commandHeaderBytes;
-  if (stampAt === start) return readCommand(payload, start, end);
-  checkStamp(payload, stampAt, start, payload[0] as number, software);
-  return readCommand(payload, start, end, readStamp(payload, stampAt, start));
+  const tagAt = offset + commandHeaderBytes;
+  if (tagAt === start) return readCommand(payload, start, end);
+  checkPrincipalTag(payload, tagAt, start, payload[0] as number, software);
+  return readCommand(payload, start, end, readPrincipalTag(payload, tagAt, start));
 }
 
 function isLevel(level: number): boolean {
@@ -249,12 +248,12 @@ function corrupt(what: string, offset: number, cause?: Error): KvorumError {
   });
 }
 
-function corruptFormation(what: string, cause?: Error): KvorumError {
+function corruptBootstrap(what: string, cause?: Error): KvorumError {
   return new KvorumError('CORRUPT', `corrupt cluster bootstrap record: ${what}`, { cause });
 }
 
 function unknownVersion(version: number): KvorumError {
-  const known = formationFormatVersions.restored;
+  const known = bootstrapFormatVersions.restored;
   return new KvorumError(
     'CORRUPT',
     version > known

@@ -12,7 +12,7 @@ import {
 } from '../../kv/commands.js';
 import { fieldLimits } from '../limits.js';
 import {
-  checkRoom,
+  checkAvailable,
   checkUint,
   malformed,
   readText,
@@ -20,7 +20,7 @@ import {
   uintBytes,
   writeUint,
   type Codec,
-  type Findings,
+  type CommandFeatures,
 } from './layout.js';
 
 type KeyOperation = PutOperation | DeleteOperation | DeleteRangeOperation;
@@ -52,12 +52,12 @@ export const keyCodecs: {
       if (leaseId !== undefined) writeUint(into, conditionAt + conditionBytes(condition), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
-      checkRoom(at, 6, end);
+      checkAvailable(at, 6, end);
       const keyBytes = bytes.readUInt16LE(at);
       const valueBytes = bytes.readUInt32LE(at + 2);
       checkKey(keyBytes);
       checkLength('value', valueBytes, kvLimits.valueBytesMax);
-      checkRoom(at, 6 + keyBytes + valueBytes, end);
+      checkAvailable(at, 6 + keyBytes + valueBytes, end);
       const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~hasLease);
       return checkLease(bytes, next, end, flags, found);
     },
@@ -83,10 +83,10 @@ export const keyCodecs: {
       writeCondition(into, writeByteString(into, at + 2, key), condition);
     },
     check: (bytes, at, end, flags) => {
-      checkRoom(at, 2, end);
+      checkAvailable(at, 2, end);
       const keyBytes = bytes.readUInt16LE(at);
       checkKey(keyBytes);
-      checkRoom(at, 2 + keyBytes, end);
+      checkAvailable(at, 2 + keyBytes, end);
       return checkCondition(bytes, at + 2 + keyBytes, end, flags);
     },
     read: (bytes, at, flags) => {
@@ -109,13 +109,13 @@ export const keyCodecs: {
     },
     check: (bytes, at, end, flags) => {
       if (flags > hasEnd) malformed(`a deleteRange has invalid flags ${flags}`);
-      checkRoom(at, 4, end);
+      checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
       if (flags === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
-      checkRoom(at, 4 + startBytes + endBytes, end);
+      checkAvailable(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
     read: (bytes, at, flags) => {
@@ -135,9 +135,15 @@ export function leaseBytes(leaseId: LeaseId | undefined): number {
 }
 
 /** Validates the optional lease id at `at`. Returns the offset after it. */
-export function checkLease(bytes: Buffer, at: number, end: number, flags: number, found: Findings): number {
+export function checkLease(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  flags: number,
+  found: CommandFeatures,
+): number {
   if ((flags & hasLease) === 0) return at;
-  checkRoom(at, uintBytes, end);
+  checkAvailable(at, uintBytes, end);
   checkUint(bytes, at, 'leaseId', 1);
   found.putsWithLease = true;
   return at + uintBytes;
@@ -153,7 +159,7 @@ function checkCondition(bytes: Buffer, at: number, end: number, flags: number): 
   if (flags !== hasCondition) {
     throw new KvorumError('INVALID_ARGUMENT', 'the condition is not supported by this version');
   }
-  checkRoom(at, uintBytes, end);
+  checkAvailable(at, uintBytes, end);
   checkUint(bytes, at, 'the revision of a condition');
   return at + uintBytes;
 }

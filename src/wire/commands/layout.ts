@@ -18,7 +18,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
 /** Counts and features collected while a command is validated. */
-export interface Findings {
+export interface CommandFeatures {
   /** Compares and steps, including those of nested transactions. */
   operations: number;
   transactions: number;
@@ -29,7 +29,7 @@ export interface Findings {
   isBySlot: boolean;
 }
 
-export function newFindings(): Findings {
+export function newCommandFeatures(): CommandFeatures {
   return {
     operations: 0,
     transactions: 0,
@@ -51,7 +51,7 @@ export interface Codec<O extends ClientOperation | TransactionStep> {
    * Validates the fields in place, updates `found` and returns the offset after them. Throws for any bytes
    * that `write` would not produce from a valid operation.
    */
-  check(bytes: Buffer, at: number, end: number, flags: number, found: Findings): number;
+  check(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures): number;
   /** Decodes fields that passed `check`. Values are views into `bytes`. */
   read(bytes: Buffer, at: number, flags: number): O;
 }
@@ -98,7 +98,7 @@ export function checkUint(bytes: Buffer, at: number, name: string, min = 0): voi
 }
 
 /** Throws `PROTOCOL` unless `bytes` bytes fit between `at` and `end`. */
-export function checkRoom(at: number, bytes: number, end: number): void {
+export function checkAvailable(at: number, bytes: number, end: number): void {
   if (at + bytes > end) malformed('it ends too early');
 }
 

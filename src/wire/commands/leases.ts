@@ -11,7 +11,15 @@ import {
   type KeepLeasesOperation,
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
-import { checkRoom, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import {
+  checkAvailable,
+  checkUint,
+  malformed,
+  readUint,
+  uintBytes,
+  writeUint,
+  type Codec,
+} from './layout.js';
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
@@ -28,7 +36,7 @@ export const leaseCodecs: {
     },
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a grantLease has invalid flags ${flags}`);
-      checkRoom(at, 2 * uintBytes, end);
+      checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
       checkTtl(readUint(bytes, at + uintBytes));
@@ -50,11 +58,11 @@ export const leaseCodecs: {
     },
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a keepLeases has invalid flags ${flags}`);
-      checkRoom(at, 2, end);
+      checkAvailable(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
       if (count > keptLeasesMax) malformed(`it renews ${count} leases, over the limit of ${keptLeasesMax}`);
-      checkRoom(at, 2 + count * uintBytes, end);
+      checkAvailable(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;
     },
@@ -72,7 +80,7 @@ export const leaseCodecs: {
     write: (into, at, { leaseId }) => writeUint(into, at, leaseId),
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a revokeLease has invalid flags ${flags}`);
-      checkRoom(at, uintBytes, end);
+      checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       return at + uintBytes;
     },

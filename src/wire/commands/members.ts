@@ -7,10 +7,10 @@ import { KvorumError } from '../../base/errors.js';
 import type { Configuration } from '../../raft/types.js';
 import { checkArity, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
-import { arrayOf, ascii, boolean, count, hex, listOf, nodeId, optional, row, word } from '../fields.js';
+import { arrayOf, ascii, boolean, count, hex, listOf, nodeId, optional, row, enumOf } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { entryLimits, fieldLimits } from '../limits.js';
-import type { Formation } from './entry-codec.js';
+import type { BootstrapRecord } from './entry-codec.js';
 
 const membersFormatVersion = 1;
 const width = 4;
@@ -22,7 +22,7 @@ const width = 4;
  */
 export type MemberRole = 'voter' | 'learner' | 'newcomer' | 'joining' | 'leaving';
 
-export const memberRole: Field<MemberRole> = word<MemberRole>({
+export const memberRole: Field<MemberRole> = enumOf<MemberRole>({
   voter: 0,
   learner: 1,
   newcomer: 2,
@@ -95,8 +95,8 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
 }
 
 /** The initial membership defined by the bootstrap record. */
-export function membersOf(formation: Formation): ClusterMembers {
-  const founders = formation.members.map((member) => ({
+export function membersOf(bootstrap: BootstrapRecord): ClusterMembers {
+  const founders = bootstrap.members.map((member) => ({
     ...member,
     isMoved: false,
     role: 'voter' as const,

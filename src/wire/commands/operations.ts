@@ -6,7 +6,15 @@ import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type ClientOperation } from '../../kv/commands.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
-import { checkRoom, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import {
+  checkAvailable,
+  checkUint,
+  malformed,
+  readUint,
+  uintBytes,
+  writeUint,
+  type Codec,
+} from './layout.js';
 import { transactionCodec } from './transactions.js';
 
 type Operation<K extends ClientOperation['kind']> = Extract<ClientOperation, { readonly kind: K }>;
@@ -31,7 +39,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a compact has invalid flags ${flags}`);
-      checkRoom(at, uintBytes, end);
+      checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       return at + uintBytes;
     },
@@ -45,7 +53,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a raiseRevision has invalid flags ${flags}`);
-      checkRoom(at, uintBytes, end);
+      checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       checkRaisedRevision(readUint(bytes, at));
       return at + uintBytes;

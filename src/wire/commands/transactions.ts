@@ -11,7 +11,7 @@
 
 import { asBuffer, writeByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { wordsByNumber } from '../../base/words.js';
+import { namesByCode } from '../../base/enum-codes.js';
 import {
   kvLimits,
   type Compare,
@@ -34,16 +34,16 @@ import {
 } from './keys.js';
 import {
   byNumber,
-  checkRoom,
+  checkAvailable,
   checkUint,
   malformed,
-  newFindings,
+  newCommandFeatures,
   readText,
   readUint,
   uintBytes,
   writeUint,
   type Codec,
-  type Findings,
+  type CommandFeatures,
 } from './layout.js';
 
 const countsBytes = 6;
@@ -58,10 +58,10 @@ const compareNumbers: Readonly<Record<Compare['kind'], number>> = {
   value: 5,
   unchanged: 6,
 };
-const compareKinds = wordsByNumber(compareNumbers);
+const compareKinds = namesByCode(compareNumbers);
 /** In the two lowest bits of a compare's flags. */
 const relationNumbers: Readonly<Record<Relation, number>> = { '=': 0, '!=': 1, '<': 2, '>': 3 };
-const relations = wordsByNumber(relationNumbers);
+const relations = namesByCode(relationNumbers);
 const relationMask = 3;
 const ofSpan = 4;
 const ofSpanWithEnd = 8;
@@ -76,11 +76,11 @@ const mutationNumbers: Readonly<Record<MutateStep['how'], number>> = {
   max: 2,
   append: 3,
 };
-const mutations = wordsByNumber(mutationNumbers);
+const mutations = namesByCode(mutationNumbers);
 
 type Step<K extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: K }>;
 type StepCodec<S extends TransactionStep> = Omit<Codec<S>, 'check'> & {
-  check(bytes: Buffer, at: number, end: number, flags: number, found: Findings, depth: number): number;
+  check(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures, depth: number): number;
 };
 
 const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> } = {
@@ -103,10 +103,10 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     },
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a get has invalid flags ${flags}`);
-      checkRoom(at, 2, end);
+      checkAvailable(at, 2, end);
       const keyBytes = bytes.readUInt16LE(at);
       checkKey(keyBytes);
-      checkRoom(at, 2 + keyBytes, end);
+      checkAvailable(at, 2 + keyBytes, end);
       return at + 2 + keyBytes;
     },
     read: (bytes, at) => ({ kind: 'get', key: readText(bytes, at + 2, at + 2 + bytes.readUInt16LE(at)) }),
@@ -123,7 +123,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     check: (bytes, at, end, flags, found) => {
       if (flags > (hasEnd | reverseFlag | keysOnlyFlag)) malformed(`a range has invalid flags ${flags}`);
       countRange(found);
-      checkRoom(at, uintBytes, end);
+      checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
       return checkSpan(bytes, at + uintBytes, end, (flags & hasEnd) !== 0);
     },
@@ -138,34 +138,39 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   mutate: {
     number: 9,
     flags: ({ how }) => mutationNumbers[how],
-    size: ({ key, operand }) => pairBytes(key, operand),
-    write: (into, at, { key, operand }) => writePair(into, at, key, operand),
+    size: ({ key, operand }) => keyValueBytes(key, operand),
+    write: (into, at, { key, operand }) => writeKeyValue(into, at, key, operand),
     check: (bytes, at, end, flags) => {
       if (mutations[flags] === undefined) malformed(`a mutate has invalid flags ${flags}`);
-      return checkPair(bytes, at, end, 1, kvLimits.keyBytesMax);
+      return checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
     },
     read: (bytes, at, flags) => {
-      const [key, operand] = readPair(bytes, at);
+      const [key, operand] = readKeyValue(bytes, at);
       return { kind: 'mutate', key, how: mutations[flags] as MutateStep['how'], operand };
     },
   },
   putStamped: {
     number: 10,
     flags: ({ leaseId }) => (leaseId === undefined ? 0 : hasLease),
-    size: ({ prefix, value, leaseId }) => pairBytes(prefix, value) + leaseBytes(leaseId),
+    size: ({ prefix, value, leaseId }) => keyValueBytes(prefix, value) + leaseBytes(leaseId),
     write: (into, at, { prefix, value, leaseId }) => {
-      writePair(into, at, prefix, value);
-      if (leaseId !== undefined) writeUint(into, at + pairBytes(prefix, value), leaseId);
+      writeKeyValue(into, at, prefix, value);
+      if (leaseId !== undefined) writeUint(into, at + keyValueBytes(prefix, value), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
       if ((flags & ~hasLease) !== 0) malformed(`a putStamped has invalid flags ${flags}`);
-      const next = checkPair(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
+      const next = checkKeyValue(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
       return checkLease(bytes, next, end, flags, found);
     },
     read: (bytes, at, flags) => {
-      const [prefix, value] = readPair(bytes, at);
+      const [prefix, value] = readKeyValue(bytes, at);
       if (flags === 0) return { kind: 'putStamped', prefix, value };
-      return { kind: 'putStamped', prefix, value, leaseId: readUint(bytes, at + pairBytes(prefix, value)) };
+      return {
+        kind: 'putStamped',
+        prefix,
+        value,
+        leaseId: readUint(bytes, at + keyValueBytes(prefix, value)),
+      };
     },
   },
   transaction: {
@@ -194,7 +199,7 @@ export function encodeTransaction(transaction: TransactionOperation): Uint8Array
 /** Throws as `decodeCommand`. Values are views into `bytes`. */
 export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const buffer = asBuffer(bytes);
-  const end = transactionCodec.check(buffer, 0, buffer.length, 0, newFindings());
+  const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
   if (end !== buffer.length) malformed(`${buffer.length - end} bytes follow the transaction`);
   return readTransaction(buffer, 0).transaction;
 }
@@ -242,14 +247,14 @@ function checkTransaction(
   at: number,
   end: number,
   flags: number,
-  found: Findings,
+  found: CommandFeatures,
   depth: number,
 ): number {
   const { transactionOperationsMax, transactionsMax, transactionDepthMax } = kvLimits;
   if (flags !== 0) malformed(`a transaction has invalid flags ${flags}`);
   checkCount('transactions', ++found.transactions, transactionsMax);
   checkCount('levels of nesting', depth, transactionDepthMax);
-  checkRoom(at, countsBytes, end);
+  checkAvailable(at, countsBytes, end);
   const compares = bytes.readUInt16LE(at);
   const steps = bytes.readUInt16LE(at + 2) + bytes.readUInt16LE(at + 4);
   found.operations += compares + steps;
@@ -257,7 +262,7 @@ function checkTransaction(
   let next = at + countsBytes;
   for (let i = 0; i < compares; i++) next = checkCompare(bytes, next, end, found);
   for (let i = 0; i < steps; i++) {
-    checkRoom(next, headerBytes, end);
+    checkAvailable(next, headerBytes, end);
     const kind = stepKinds[bytes[next] as number];
     if (kind === undefined) malformed(`${bytes[next]} is not the number of a step`);
     const stepFlags = bytes[next + 1] as number;
@@ -321,8 +326,8 @@ function writeCompare(into: Buffer, at: number, compare: Compare): void {
   }
 }
 
-function checkCompare(bytes: Buffer, at: number, end: number, found: Findings): number {
-  checkRoom(at, headerBytes, end);
+function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeatures): number {
+  checkAvailable(at, headerBytes, end);
   const kind = compareKinds[bytes[at] as number];
   if (kind === undefined) malformed(`${bytes[at]} is not the number of a compare`);
   const flags = bytes[at + 1] as number;
@@ -335,14 +340,14 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: Findings): 
   const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & ofSpanWithEnd) !== 0);
   if (!isSpan) checkKey(bytes.readUInt16LE(at + headerBytes));
   if (kind !== 'value') {
-    checkRoom(operandAt, uintBytes, end);
+    checkAvailable(operandAt, uintBytes, end);
     checkUint(bytes, operandAt, `the number compared with a ${kind}`);
     return operandAt + uintBytes;
   }
-  checkRoom(operandAt, 4, end);
+  checkAvailable(operandAt, 4, end);
   const valueBytes = bytes.readUInt32LE(operandAt);
   checkLength('value compared', valueBytes, kvLimits.valueBytesMax);
-  checkRoom(operandAt, 4 + valueBytes, end);
+  checkAvailable(operandAt, 4 + valueBytes, end);
   return operandAt + 4 + valueBytes;
 }
 
@@ -361,28 +366,34 @@ function readCompare(bytes: Buffer, at: number): Compare {
 
 // ---- a key and a value
 
-function pairBytes(key: ByteString, value: Uint8Array): number {
+function keyValueBytes(key: ByteString, value: Uint8Array): number {
   return 6 + key.length + value.length;
 }
 
-function writePair(into: Buffer, at: number, key: ByteString, value: Uint8Array): void {
+function writeKeyValue(into: Buffer, at: number, key: ByteString, value: Uint8Array): void {
   into.writeUInt16LE(key.length, at);
   into.writeUInt32LE(value.length, at + 2);
   into.set(value, writeByteString(into, at + 6, key));
 }
 
-function checkPair(bytes: Buffer, at: number, end: number, keyBytesMin: number, keyBytesMax: number): number {
-  checkRoom(at, 6, end);
+function checkKeyValue(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  keyBytesMin: number,
+  keyBytesMax: number,
+): number {
+  checkAvailable(at, 6, end);
   const keyBytes = bytes.readUInt16LE(at);
   const valueBytes = bytes.readUInt32LE(at + 2);
   if (keyBytes < keyBytesMin) checkKey(keyBytes);
   checkLength('key', keyBytes, keyBytesMax);
   checkLength('value', valueBytes, kvLimits.valueBytesMax);
-  checkRoom(at, 6 + keyBytes + valueBytes, end);
+  checkAvailable(at, 6 + keyBytes + valueBytes, end);
   return at + 6 + keyBytes + valueBytes;
 }
 
-function readPair(bytes: Buffer, at: number): [key: ByteString, value: Uint8Array] {
+function readKeyValue(bytes: Buffer, at: number): [key: ByteString, value: Uint8Array] {
   const valueAt = at + 6 + bytes.readUInt16LE(at);
   const valueEnd = valueAt + bytes.readUInt32LE(at + 2);
   return [readText(bytes, at + 6, valueAt), bytes.subarray(valueAt, valueEnd)];
@@ -402,13 +413,13 @@ function writeSpan(into: Buffer, at: number, start: ByteString, end: ByteString)
 }
 
 function checkSpan(bytes: Buffer, at: number, end: number, withEnd: boolean): number {
-  checkRoom(at, 4, end);
+  checkAvailable(at, 4, end);
   const startBytes = bytes.readUInt16LE(at);
   const endBytes = bytes.readUInt16LE(at + 2);
   checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
   checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
   if (!withEnd && endBytes > 0) malformed('a range has an end key but no end flag');
-  checkRoom(at, 4 + startBytes + endBytes, end);
+  checkAvailable(at, 4 + startBytes + endBytes, end);
   return at + 4 + startBytes + endBytes;
 }
 
@@ -429,7 +440,7 @@ function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec
   };
 }
 
-function countRange(found: Findings): void {
+function countRange(found: CommandFeatures): void {
   checkCount('ranges', ++found.ranges, kvLimits.transactionRangesMax);
 }
 

@@ -6,17 +6,17 @@ import { decodeFrames, packMessage, packMessages } from '../codec.js';
 import { frameCodec } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireArray, WireFrame } from '../values.js';
-import { greetingFrames, peerFrames } from './frames.js';
-import type { GreetingFrame, PeerFrame, PeerRaft } from './frames.js';
+import { handshakeFrames, peerFrames } from './frames.js';
+import type { HandshakeFrame, PeerFrame, PeerRaft } from './frames.js';
 import { raftFrames } from './raft-frames.js';
 
 const raftCodec = frameCodec<Message>(raftFrames);
 const otherCodec = frameCodec<Exclude<PeerFrame, PeerRaft>>(peerFrames);
 
-const greetingCodec = frameCodec<GreetingFrame>(greetingFrames);
+const handshakeCodec = frameCodec<HandshakeFrame>(handshakeFrames);
 
 /** The size limit of a handshake message, which may carry the bootstrap record. */
-const greetingBytesMax: number = entryLimits.formationBytesMax + 4_096;
+const handshakeBytesMax: number = entryLimits.formationBytesMax + 4_096;
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodePeerFrames(frames: readonly PeerFrame[]): Uint8Array {
@@ -40,14 +40,14 @@ export function decodePeerFrames(bytes: Uint8Array): PeerFrame[] {
  * Decodes a message from a peer that is not authenticated yet. Throws `PROTOCOL` for anything but handshake
  * frames.
  */
-export function decodeGreeting(bytes: Uint8Array): GreetingFrame[] {
-  if (bytes.length > greetingBytesMax) {
+export function decodeHandshake(bytes: Uint8Array): HandshakeFrame[] {
+  if (bytes.length > handshakeBytesMax) {
     throw new KvorumError(
       'PROTOCOL',
-      `an unauthenticated peer sent ${bytes.length} bytes; a handshake message may have at most ${greetingBytesMax}`,
+      `an unauthenticated peer sent ${bytes.length} bytes; a handshake message may have at most ${handshakeBytesMax}`,
     );
   }
-  return decodeFrames(bytes, 'handshake', (positions) => greetingCodec.decode(positions));
+  return decodeFrames(bytes, 'handshake', (positions) => handshakeCodec.decode(positions));
 }
 
 function toWire(frame: PeerFrame): WireFrame {

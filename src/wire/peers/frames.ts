@@ -1,11 +1,11 @@
 // Declares the frames between nodes. Raft messages are in `raft-frames.ts`, and snapshot frames in
 // `snapshots/frames.ts`.
 
-import { termMax } from '../../base/terms.js';
+import { termMax } from '../../base/term-limit.js';
 import { formatLevels } from '../../kv/format-level.js';
 import type { Message } from '../../raft/messages.js';
-import { arrayOf, boolean, bytes, count, hex, message, nodeId, optional, uint, word } from '../fields.js';
-import { frame, grown, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { arrayOf, boolean, bytes, count, hex, message, nodeId, optional, uint, enumOf } from '../fields.js';
+import { frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
 
@@ -40,14 +40,14 @@ export type PeerHello = FrameOf<typeof peerHello>;
  * `otherData` (its name belongs to a member with another data directory) and `noMember` (no member has its
  * name).
  */
-const refusal = frame(2, 'refusal', {
-  code: word({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
+const rejection = frame(2, 'refusal', {
+  code: enumOf({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
   message,
 });
-export type PeerRefusal = FrameOf<typeof refusal>;
+export type PeerRejection = FrameOf<typeof rejection>;
 
 /**
- * A member's authenticated statement about itself (proof-input.ts), sent once the other side has proved its
+ * A member's authenticated statement about itself (auth-transcript.ts), sent once the other side has proved its
  * membership: first by the dialer, then by the acceptor.
  */
 const plainProof = frame(3, 'proof', {
@@ -66,7 +66,7 @@ const plainProof = frame(3, 'proof', {
  * After a membership change, the proof also carries the current members, so that peers stop looking for
  * former ones.
  */
-const peerProof = grown(plainProof, {
+const peerProof = extended(plainProof, {
   /** The payload of the membership entry in effect on the sender (commands/members.ts). */
   members: bytes(entryLimits.formationBytesMax),
   /** The log index of that entry. */
@@ -80,7 +80,7 @@ export type PeerProof = FrameOf<typeof peerProof>;
  * Gives the bootstrap record and the cluster secret to a member that missed the bootstrap. Sent only on a
  * link that the sender dialed.
  */
-const plainFormation = frame(4, 'formation', {
+const plainBootstrap = frame(4, 'formation', {
   /** Payload of entry 1. */
   formation: bytes(entryLimits.formationBytesMax),
   secret: proofField,
@@ -93,11 +93,11 @@ const plainFormation = frame(4, 'formation', {
   echoes: arrayOf(proofField, 16),
 });
 /** For a member that joined later, the frame also carries the current members, as a proof does. */
-const peerFormation = grown(plainFormation, {
+const peerBootstrap = extended(plainBootstrap, {
   members: bytes(entryLimits.formationBytesMax),
   membersIndex: count,
 });
-export type PeerFormation = FrameOf<typeof peerFormation>;
+export type PeerBootstrap = FrameOf<typeof peerBootstrap>;
 
 /** The sender's state hash at an index. With `asks`, the receiver responds with its own. */
 const stateHash = frame(40, 'stateHash', {
@@ -117,19 +117,19 @@ export interface PeerRaft {
 }
 
 /** The handshake frames, which authenticate two nodes before any other frame is accepted. */
-export type GreetingFrame = PeerHello | PeerRefusal | PeerProof | PeerFormation;
+export type HandshakeFrame = PeerHello | PeerRejection | PeerProof | PeerBootstrap;
 
-export type PeerFrame = GreetingFrame | PeerRaft | StateHashFrame | SnapshotFrame;
+export type PeerFrame = HandshakeFrame | PeerRaft | StateHashFrame | SnapshotFrame;
 
-export const greetingFrames = {
+export const handshakeFrames = {
   hello: peerHello,
-  refusal,
+  refusal: rejection,
   proof: peerProof,
-  formation: peerFormation,
-} as const satisfies FrameTable<GreetingFrame>;
+  formation: peerBootstrap,
+} as const satisfies FrameTable<HandshakeFrame>;
 
 export const peerFrames = {
-  ...greetingFrames,
+  ...handshakeFrames,
   stateHash,
   ...snapshotFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaft>>;

@@ -6,28 +6,28 @@ import type {
   AppendEntriesResult,
   ReadIndexRequest,
   ReadIndexResult,
-  VoteRefusal,
+  VoteRejection,
 } from '../../raft/messages.js';
 import type { EntryKind, LogEntry } from '../../raft/types.js';
 import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
-import { boolean, count, nodeId, optional, uint, word, type Field } from '../fields.js';
-import { byHand, frame, grown, type Frame, type FrameTable } from '../frame.js';
+import { boolean, count, nodeId, optional, uint, enumOf, type Field } from '../fields.js';
+import { withCustomCodec, frame, extended, type Frame, type FrameTable } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireValue } from '../values.js';
 
 const envelope = { from: nodeId, to: nodeId, term: count };
 const lastLog = { lastLogIndex: count, lastLogTerm: count };
 
-const voteAnswer = {
+const voteResponse = {
   voteGranted: boolean,
   refusal: optional(
-    word<VoteRefusal>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 }),
+    enumOf<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 }),
   ),
 };
 
 const entriesMax = 10_000;
 const prevLogIndexMax = Number.MAX_SAFE_INTEGER - entriesMax;
-const entryKind = word<EntryKind>({ command: 0, noop: 1, configuration: 2 });
+const entryKind = enumOf<EntryKind>({ command: 0, noop: 1, configuration: 2 });
 /** Positions per entry: term, kind and payload. */
 const entryPositions = 3;
 
@@ -57,7 +57,7 @@ const entries: Field<readonly LogEntry[]> = {
   },
 };
 
-const appendEntries: Frame<AppendEntries> = byHand<AppendEntries>(
+const appendEntries: Frame<AppendEntries> = withCustomCodec<AppendEntries>(
   frame(14, 'appendEntries', {
     ...envelope,
     prevLogTerm: count,
@@ -81,7 +81,7 @@ const appendEntries: Frame<AppendEntries> = byHand<AppendEntries>(
   }),
 );
 
-const appendEntriesResult: Frame<AppendEntriesResult> = byHand<AppendEntriesResult>(
+const appendEntriesResult: Frame<AppendEntriesResult> = withCustomCodec<AppendEntriesResult>(
   frame(15, 'appendEntriesResult', {
     ...envelope,
     success: boolean,
@@ -104,7 +104,7 @@ const appendEntriesResult: Frame<AppendEntriesResult> = byHand<AppendEntriesResu
   }),
 );
 
-const heartbeat: Frame<Heartbeat> = byHand<Heartbeat>(
+const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
   frame(16, 'heartbeat', { ...envelope, leaderCommit: count, round: count }),
   ({ from, to, term, leaderCommit, round }) => [16, from, to, term, leaderCommit, round],
   (positions) => ({
@@ -117,7 +117,7 @@ const heartbeat: Frame<Heartbeat> = byHand<Heartbeat>(
   }),
 );
 
-const plainHeartbeatResult = byHand<Omit<HeartbeatResult, 'promisedMs'>>(
+const plainHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
   frame(17, 'heartbeatResult', { ...envelope, round: count, commitIndex: count, commitTerm: count }),
   ({ from, to, term, round, commitIndex, commitTerm }) => {
     return [17, from, to, term, round, commitIndex, commitTerm];
@@ -137,9 +137,9 @@ const plainHeartbeatResult = byHand<Omit<HeartbeatResult, 'promisedMs'>>(
  * The extra field is sent only with leader leases. A version that cannot decode it does not have that setting
  * either.
  */
-const heartbeatResult: Frame<HeartbeatResult> = grown(plainHeartbeatResult, { promisedMs: count });
+const heartbeatResult: Frame<HeartbeatResult> = extended(plainHeartbeatResult, { promisedMs: count });
 
-const readIndex: Frame<ReadIndexRequest> = byHand<ReadIndexRequest>(
+const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
   frame(18, 'readIndex', { ...envelope, requestId: count }),
   ({ from, to, term, requestId }) => [18, from, to, term, requestId],
   (positions) => ({
@@ -151,7 +151,7 @@ const readIndex: Frame<ReadIndexRequest> = byHand<ReadIndexRequest>(
   }),
 );
 
-const readIndexResult: Frame<ReadIndexResult> = byHand<ReadIndexResult>(
+const readIndexResult: Frame<ReadIndexResult> = withCustomCodec<ReadIndexResult>(
   frame(19, 'readIndexResult', { ...envelope, requestId: count, readIndex: count }),
   (given) => [19, given.from, given.to, given.term, given.requestId, given.readIndex],
   (positions) => ({
@@ -166,9 +166,9 @@ const readIndexResult: Frame<ReadIndexResult> = byHand<ReadIndexResult>(
 
 export const raftFrames = {
   preVote: frame(10, 'preVote', { ...envelope, ...lastLog }),
-  preVoteResult: frame(11, 'preVoteResult', { ...envelope, ...voteAnswer }),
+  preVoteResult: frame(11, 'preVoteResult', { ...envelope, ...voteResponse }),
   requestVote: frame(12, 'requestVote', { ...envelope, ...lastLog, leadershipTransfer: boolean }),
-  requestVoteResult: frame(13, 'requestVoteResult', { ...envelope, ...voteAnswer }),
+  requestVoteResult: frame(13, 'requestVoteResult', { ...envelope, ...voteResponse }),
   appendEntries,
   appendEntriesResult,
   heartbeat,

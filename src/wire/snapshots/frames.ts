@@ -1,9 +1,9 @@
 // Declares the frames of a snapshot transfer between two nodes.
 
 import type { StoreRecord } from '../../kv/store.js';
-import { byteString, bytes, count, hex, listOf, message, positive, row, uint, word } from '../fields.js';
+import { byteString, bytes, count, hex, listOf, message, positive, row, uint, enumOf } from '../fields.js';
 import type { Row } from '../fields.js';
-import { frame, grown, type FrameOf, type FrameTable } from '../frame.js';
+import { frame, extended, type FrameOf, type FrameTable } from '../frame.js';
 import { fieldLimits, subMax, wireLimits } from '../limits.js';
 
 /**
@@ -13,7 +13,7 @@ import { fieldLimits, subMax, wireLimits } from '../limits.js';
 const sendingId = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
-const snapshotOffer = grown(
+const snapshotOffer = extended(
   frame(30, 'snapshotOffer', {
     sendingId,
     /**
@@ -50,7 +50,7 @@ const snapshotChunk = frame(32, 'snapshotChunk', {
   sendingId,
   /** Starts at 1 and increases by one with each chunk. */
   sequence: positive,
-  part: word<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
+  part: enumOf<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
   /**
    * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
    */
@@ -68,7 +68,7 @@ const snapshotResult = frame(33, 'snapshotResult', {
   sendingId,
   /** The chunk that this responds to; 0 for the offer. */
   sequence: count,
-  state: word({ written: 0, staged: 1, refused: 2 }),
+  state: enumOf({ written: 0, staged: 1, refused: 2 }),
   /** Empty unless the state is `refused`. */
   message,
 });

@@ -3,23 +3,23 @@
 
 import { afterAll, expect, test } from 'vitest';
 import { testCluster } from '../../../src/sim/index.js';
-import { Dice } from '../../../src/sim/world/dice.js';
-import { endAll } from '../../e2e/processes.js';
+import { HashRng } from '../../../src/sim/world/hash-rng.js';
+import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';
-import type { Answer } from './answers.js';
+import type { PlainResponse } from './responses.js';
 import { Etcd } from './etcd.js';
-import { askKvorum } from './kvorum.js';
+import { runOnKvorum } from './kvorum.js';
 import { randomOperation, type Operation } from './operations.js';
 
 const seed = Number(process.env['KVORUM_TEST_SEED'] ?? 1);
 const operations = 20_000;
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** The known differences, with kvorum's response in each case. */
 const differences: readonly {
   readonly words: string;
-  readonly instead: (operation: Operation, etcd: Answer) => Answer | undefined;
+  readonly instead: (operation: Operation, etcd: PlainResponse) => PlainResponse | undefined;
 }[] = [
   {
     words: 'what is compacted already is compacted once more without an error: a repeat does no harm',
@@ -38,12 +38,16 @@ const differences: readonly {
   },
 ];
 
-function expectedOf(operation: Operation, etcd: Answer): Answer {
+function expectedOf(operation: Operation, etcd: PlainResponse): PlainResponse {
   return differences.reduce((answer, { instead }) => instead(operation, answer) ?? answer, etcd);
 }
 
 /** An operation that kvorum rejected must not be applied on etcd alone. */
-async function answerOfEtcd(etcd: Etcd, operation: Operation, kvorum: Answer): Promise<Answer> {
+async function responseOfEtcd(
+  etcd: Etcd,
+  operation: Operation,
+  kvorum: PlainResponse,
+): Promise<PlainResponse> {
   const isRefused = operation.kind === 'txn' && 'refused' in kvorum;
   if (isRefused && (await etcd.refuses(operation.transaction))) return { refused: 'WRITTEN_TWICE' };
   return etcd.answer(operation);
@@ -54,13 +58,13 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client();
     const etcd = await Etcd.start(program);
-    const dice = new Dice(seed, 'operations for etcd');
+    const dice = new HashRng(seed, 'operations for etcd');
     const met = new Map<string, number>();
     let revision = 0;
     for (let number = 1; number <= operations; number++) {
       const operation = randomOperation(dice, revision);
-      const ours = await askKvorum(kv, operation);
-      const theirs = await answerOfEtcd(etcd, operation, ours);
+      const ours = await runOnKvorum(kv, operation);
+      const theirs = await responseOfEtcd(etcd, operation, ours);
       if ('revision' in ours) revision = Math.max(revision, ours.revision);
       const kind = 'refused' in theirs ? theirs.refused : operation.kind;
       met.set(kind, (met.get(kind) ?? 0) + 1);

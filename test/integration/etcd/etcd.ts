@@ -7,9 +7,17 @@ import { Agent, request, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import type { CompareOptions, Step, Transaction, Wanted, WatchOptions } from '../../../src/client/index.js';
 import { freePorts } from '../../../src/cli/local-cluster.js';
-import { onEnd, temporaryFolder } from '../../e2e/processes.js';
+import { onCleanup, temporaryDirectory } from '../../e2e/processes.js';
 import { until } from '../../waiting.js';
-import type { Answer, Code, PlainEntry, PlainEvent, PlainOutcome, PlainResult, Told } from './answers.js';
+import type {
+  PlainResponse,
+  Code,
+  PlainEntry,
+  PlainEvent,
+  PlainOutcome,
+  PlainResult,
+  WatchOutput,
+} from './responses.js';
 import type { Operation, Span } from './operations.js';
 
 interface KeyValue {
@@ -62,7 +70,7 @@ const firstRevision = 1;
 
 export interface EtcdWatch {
   /** All output up to revision `through`, which must change a watched key. */
-  told(through: number): Promise<Told[]>;
+  told(through: number): Promise<WatchOutput[]>;
   close(): void;
 }
 
@@ -80,7 +88,7 @@ export class Etcd {
     const client = `http://127.0.0.1:${port}`;
     const peer = `http://127.0.0.1:${peerPort}`;
     const flags = {
-      'data-dir': temporaryFolder(),
+      'data-dir': temporaryDirectory(),
       'listen-client-urls': client,
       'advertise-client-urls': client,
       'listen-peer-urls': peer,
@@ -95,35 +103,35 @@ export class Etcd {
         stdio: 'ignore',
       },
     );
-    onEnd(async () => {
+    onCleanup(async () => {
       child.kill('SIGKILL');
       if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
     });
     const etcd = new Etcd(port);
-    onEnd(() => etcd.agent.destroy());
+    onCleanup(() => etcd.agent.destroy());
     await until(() => etcd.ask('range', { key: base64('a') }), 'etcd to answer');
     return etcd;
   }
 
-  async answer(operation: Operation): Promise<Answer> {
+  async answer(operation: Operation): Promise<PlainResponse> {
     switch (operation.kind) {
       case 'put': {
         const { key, value } = operation;
         const body = { key: base64(key), value: base64(value), prev_kv: true };
-        return this.answerOf('put', body, ({ prev_kv }) => ({ entries: listOf(prev_kv) }));
+        return this.responseOf('put', body, ({ prev_kv }) => ({ entries: listOf(prev_kv) }));
       }
       case 'delete':
-        return this.answerOf('deleterange', keysOf(operation.of), ({ deleted }) => ({
+        return this.responseOf('deleterange', keysOf(operation.of), ({ deleted }) => ({
           deleted: Number(deleted ?? 0),
         }));
       case 'get': {
         const body = { key: base64(operation.key), revision: revisionTo(operation.revision) };
-        return this.answerOf('range', body, ({ kvs = [] }) => ({ entries: kvs.map(plain) }));
+        return this.responseOf('range', body, ({ kvs = [] }) => ({ entries: kvs.map(plain) }));
       }
       case 'range': {
         const { span, revision, ...page } = operation;
         const body = { ...rangeRequest({ ...span, ...page }), revision: revisionTo(revision) };
-        return this.answerOf('range', body, ({ kvs = [] }) => ({ entries: kvs.map(plain) }));
+        return this.responseOf('range', body, ({ kvs = [] }) => ({ entries: kvs.map(plain) }));
       }
       case 'count': {
         const body = {
@@ -131,12 +139,12 @@ export class Etcd {
           count_only: true,
           revision: revisionTo(operation.revision),
         };
-        return this.answerOf('range', body, ({ count }) => ({ count: Number(count ?? 0) }));
+        return this.responseOf('range', body, ({ count }) => ({ count: Number(count ?? 0) }));
       }
       case 'txn':
-        return this.answerOf('txn', txnRequest(operation.transaction), outcomeOf);
+        return this.responseOf('txn', txnRequest(operation.transaction), outcomeOf);
       case 'compact': {
-        const answer = await this.answerOf(
+        const answer = await this.responseOf(
           'compaction',
           { revision: revisionTo(operation.revision) },
           () => ({}),
@@ -163,7 +171,7 @@ export class Etcd {
       return (JSON.parse(value) as WatchResponse).result;
     };
     if ((await next()).created !== true) throw new Error(`etcd opens no watch of ${JSON.stringify(wanted)}`);
-    const told = async (through: number): Promise<Told[]> => {
+    const told = async (through: number): Promise<WatchOutput[]> => {
       const events: PlainEvent[] = [];
       while ((events.at(-1)?.[0] ?? 0) < through) {
         const response = await next();
@@ -198,11 +206,11 @@ export class Etcd {
     return false;
   }
 
-  private async answerOf(
+  private async responseOf(
     call: string,
     body: Json,
     read: (response: Response) => PlainResult | PlainOutcome | { readonly count: number },
-  ): Promise<Answer> {
+  ): Promise<PlainResponse> {
     const response = await this.ask(call, body);
     if ('refused' in response) return response;
     return { revision: revisionFrom(response.header.revision), ...read(response) };

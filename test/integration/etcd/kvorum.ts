@@ -9,12 +9,20 @@ import {
   type Watch,
   type WatchEvent,
 } from '../../../src/client/index.js';
-import type { Answer, Code, PlainEntry, PlainEvent, PlainOutcome, PlainResult, Told } from './answers.js';
+import type {
+  PlainResponse,
+  Code,
+  PlainEntry,
+  PlainEvent,
+  PlainOutcome,
+  PlainResult,
+  WatchOutput,
+} from './responses.js';
 import type { Operation } from './operations.js';
 
-export async function askKvorum(kv: Kvorum, operation: Operation): Promise<Answer> {
+export async function runOnKvorum(kv: Kvorum, operation: Operation): Promise<PlainResponse> {
   try {
-    return await answerOf(kv, operation);
+    return await responseOf(kv, operation);
   } catch (error) {
     const code = codeOf(error);
     if (code === undefined) throw error;
@@ -23,8 +31,8 @@ export async function askKvorum(kv: Kvorum, operation: Operation): Promise<Answe
 }
 
 /** All output up to revision `through`, which must change a watched key. */
-export async function toldByKvorum(watch: Watch, through: number): Promise<Told[]> {
-  const told: Told[] = [];
+export async function collectKvorumOutput(watch: Watch, through: number): Promise<WatchOutput[]> {
+  const told: WatchOutput[] = [];
   for (let revision = 0; revision < through;) {
     try {
       const { value, done } = await watch.next();
@@ -53,7 +61,7 @@ function codeOf(error: unknown): Code | undefined {
     : undefined;
 }
 
-async function answerOf(kv: Kvorum, operation: Operation): Promise<Answer> {
+async function responseOf(kv: Kvorum, operation: Operation): Promise<PlainResponse> {
   switch (operation.kind) {
     case 'put': {
       const { revision, previous } = await kv.put(operation.key, operation.value, { previous: true });

@@ -7,7 +7,7 @@ import type {
   Transaction,
   WatchOptions,
 } from '../../../src/client/index.js';
-import type { Dice } from '../../../src/sim/world/dice.js';
+import type { HashRng } from '../../../src/sim/world/hash-rng.js';
 
 export type Operation =
   | { readonly kind: 'put'; readonly key: string; readonly value: string }
@@ -38,7 +38,7 @@ const numbers = ['version', 'createRevision', 'modRevision', 'leaseId'] as const
 const depthMax = 3;
 
 /** `revision` is the current revision. */
-export function randomOperation(dice: Dice, revision: number): Operation {
+export function randomOperation(dice: HashRng, revision: number): Operation {
   const roll = dice.fraction();
   if (roll < 0.12) return { kind: 'put', key: pick(dice, keys), value: pick(dice, values) };
   if (roll < 0.2) return { kind: 'delete', of: dice.chance(0.7) ? pick(dice, keys) : spanOf(dice) };
@@ -52,7 +52,7 @@ export function randomOperation(dice: Dice, revision: number): Operation {
 }
 
 /** A random operation that may change data. */
-export function randomWrite(dice: Dice, revision: number): Operation {
+export function randomWrite(dice: HashRng, revision: number): Operation {
   for (;;) {
     const operation = randomOperation(dice, revision);
     if (['put', 'delete', 'txn'].includes(operation.kind)) return operation;
@@ -66,7 +66,7 @@ export const lastWrites: readonly [Operation, Operation] = [
 ];
 
 /** `revision` is the current revision, and `compacted` is the last compacted one. */
-export function randomWatch(dice: Dice, revision: number, compacted: number): WatchOptions {
+export function randomWatch(dice: HashRng, revision: number, compacted: number): WatchOptions {
   const selections: readonly [WatchOptions, ...WatchOptions[]] = [
     { key: pick(dice, keys) },
     { prefix: pick(dice, prefixes) },
@@ -83,7 +83,7 @@ export function randomWatch(dice: Dice, revision: number, compacted: number): Wa
   };
 }
 
-function transactionOf(dice: Dice, depth: number, revision: number): Transaction {
+function transactionOf(dice: HashRng, depth: number, revision: number): Transaction {
   const some = <T>(countMax: number, make: () => T): T[] =>
     Array.from({ length: dice.integer(0, countMax) }, make);
   return {
@@ -93,7 +93,7 @@ function transactionOf(dice: Dice, depth: number, revision: number): Transaction
   };
 }
 
-function compareOf(dice: Dice, revision: number): CompareOptions {
+function compareOf(dice: HashRng, revision: number): CompareOptions {
   const of = dice.chance(0.7) ? { key: pick(dice, keys) } : spanOf(dice);
   const relation = pick(dice, relations);
   if (dice.chance(0.3)) return { ...of, value: { [relation]: pick(dice, values) } as { '=': string } };
@@ -103,7 +103,7 @@ function compareOf(dice: Dice, revision: number): CompareOptions {
   return { ...of, [field]: { [relation]: number } };
 }
 
-function stepOf(dice: Dice, depth: number, revision: number): Step {
+function stepOf(dice: HashRng, depth: number, revision: number): Step {
   const roll = dice.fraction();
   if (roll < 0.4) return { put: pick(dice, keys), value: pick(dice, values), previous: dice.chance(0.5) };
   if (roll < 0.55) return { delete: pick(dice, keys), previous: dice.chance(0.5) };
@@ -116,7 +116,7 @@ function stepOf(dice: Dice, depth: number, revision: number): Step {
   return { transaction: transactionOf(dice, depth + 1, revision) };
 }
 
-function pageOf(dice: Dice): Page {
+function pageOf(dice: HashRng): Page {
   return {
     span: spanOf(dice),
     limit: dice.chance(0.5) ? dice.integer(1, 5) : undefined,
@@ -125,12 +125,12 @@ function pageOf(dice: Dice): Page {
   };
 }
 
-function spanOf(dice: Dice): Span {
+function spanOf(dice: HashRng): Span {
   const [one, other] = [pick(dice, keys), pick(dice, keys)].sort();
   const start = one ?? '';
   return dice.chance(0.2) || one === other ? { start } : { start, end: other ?? '' };
 }
 
-function pick<T>(dice: Dice, list: readonly [T, ...T[]]): T {
+function pick<T>(dice: HashRng, list: readonly [T, ...T[]]): T {
   return list[dice.integer(0, list.length - 1)] ?? list[0];
 }

@@ -5,12 +5,12 @@
 import { afterAll, expect, test } from 'vitest';
 import type { Watch, WatchOptions } from '../../../src/client/index.js';
 import { testCluster } from '../../../src/sim/index.js';
-import { Dice } from '../../../src/sim/world/dice.js';
-import { endAll } from '../../e2e/processes.js';
+import { HashRng } from '../../../src/sim/world/hash-rng.js';
+import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';
-import type { Told } from './answers.js';
+import type { WatchOutput } from './responses.js';
 import { Etcd, type EtcdWatch } from './etcd.js';
-import { askKvorum, toldByKvorum } from './kvorum.js';
+import { runOnKvorum, collectKvorumOutput } from './kvorum.js';
 import { lastWrites, randomWatch, randomWrite, type Operation } from './operations.js';
 
 const seed = Number(process.env['KVORUM_TEST_SEED'] ?? 1);
@@ -18,7 +18,7 @@ const rounds = 100;
 const writesPerRound = 30;
 const eventsMin = 20_000;
 
-afterAll(endAll);
+afterAll(cleanUpAll);
 
 /** A watch that is open on both stores. */
 interface Pair {
@@ -29,20 +29,20 @@ interface Pair {
   startsAtCompacted: boolean;
 }
 
-const refused: readonly Told[] = [{ refused: 'COMPACTED' }];
-const isRefused = (told: readonly Told[]): boolean => told.some((one) => 'refused' in one);
+const refused: readonly WatchOutput[] = [{ refused: 'COMPACTED' }];
+const isRefused = (told: readonly WatchOutput[]): boolean => told.some((one) => 'refused' in one);
 
 /**
- * The known differences, with kvorum's output in each case. `goOn` yields what an etcd user would fetch
+ * The known differences, with kvorum's output in each case. `resume` yields what an etcd user would fetch
  * manually to recover.
  */
 const differences: readonly {
   readonly words: string;
   readonly instead: (
     pair: Pair,
-    etcd: readonly Told[],
-    goOn: () => Promise<readonly Told[]>,
-  ) => readonly Told[] | Promise<readonly Told[]> | undefined;
+    etcd: readonly WatchOutput[],
+    resume: () => Promise<readonly WatchOutput[]>,
+  ) => readonly WatchOutput[] | Promise<readonly WatchOutput[]> | undefined;
 }[] = [
   {
     words: 'what the compacted revision itself did is gone too; etcd tells it, but not what was before',
@@ -52,7 +52,8 @@ const differences: readonly {
     words:
       'where history is gone, etcd cancels the watch, as kvorum does with `resync: false`; otherwise ' +
       'kvorum tells what there is, and goes on',
-    instead: ({ options }, etcd, goOn) => (isRefused(etcd) && options.resync === true ? goOn() : undefined),
+    instead: ({ options }, etcd, resume) =>
+      isRefused(etcd) && options.resync === true ? resume() : undefined,
   },
 ];
 
@@ -78,7 +79,7 @@ class Comparison {
     const compareOne = async (pair: Pair): Promise<void> => {
       const { options, ours } = pair;
       const through = options.filter === 'puts' ? lastPut : lastDelete;
-      const told = await toldByKvorum(ours, through);
+      const told = await collectKvorumOutput(ours, through);
       const expected = await this.expectedOf(pair, told, through);
       expect(told, `seed ${seed}, through ${through}: ${JSON.stringify(options)}`).toEqual(expected);
       this.met.events += told.filter((one) => Array.isArray(one)).length;
@@ -87,14 +88,18 @@ class Comparison {
     await Promise.all([...this.pairs].map(compareOne));
   }
 
-  closeSome(dice: Dice): void {
+  closeSome(dice: HashRng): void {
     for (const pair of this.pairs) if (dice.chance(0.2)) this.close(pair);
   }
 
-  private async expectedOf(pair: Pair, ours: readonly Told[], through: number): Promise<readonly Told[]> {
-    let expected: readonly Told[] = await pair.theirs.told(through);
-    const goOn = (): Promise<readonly Told[]> => this.goOn(pair, ours, through);
-    for (const { instead } of differences) expected = (await instead(pair, expected, goOn)) ?? expected;
+  private async expectedOf(
+    pair: Pair,
+    ours: readonly WatchOutput[],
+    through: number,
+  ): Promise<readonly WatchOutput[]> {
+    let expected: readonly WatchOutput[] = await pair.theirs.told(through);
+    const resume = (): Promise<readonly WatchOutput[]> => this.resume(pair, ours, through);
+    for (const { instead } of differences) expected = (await instead(pair, expected, resume)) ?? expected;
     if (pair.startsAtCompacted) this.met.startsAtCompacted++;
     if (isRefused(expected)) this.met.refused++;
     pair.startsAtCompacted = false;
@@ -102,7 +107,11 @@ class Comparison {
   }
 
   /** Reads etcd's state at the revision of kvorum's resync, and watches from there. */
-  private async goOn(pair: Pair, ours: readonly Told[], through: number): Promise<readonly Told[]> {
+  private async resume(
+    pair: Pair,
+    ours: readonly WatchOutput[],
+    through: number,
+  ): Promise<readonly WatchOutput[]> {
     const [set] = ours;
     if (set === undefined || !('resync' in set)) return refused;
     const { resync } = set;
@@ -126,12 +135,12 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client();
     const etcd = await Etcd.start(program);
-    const dice = new Dice(seed, 'watches for etcd');
+    const dice = new HashRng(seed, 'watches for etcd');
     const comparison = new Comparison(etcd);
     let revision = 0;
     let compacted = 0;
     const write = async (operation: Operation): Promise<number> => {
-      const ours = await askKvorum(kv, operation);
+      const ours = await runOnKvorum(kv, operation);
       // etcd would accept some operations that kvorum rejects. `differential.test.ts` covers those.
       if ('refused' in ours) return revision;
       expect(ours, JSON.stringify(operation)).toEqual(await etcd.answer(operation));
@@ -152,7 +161,7 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
       if (dice.chance(0.5)) {
         compacted = Math.max(compacted + 1, revision - dice.integer(0, 100));
         const compaction = { kind: 'compact', revision: compacted } as const;
-        await Promise.all([askKvorum(kv, compaction), etcd.answer(compaction)]);
+        await Promise.all([runOnKvorum(kv, compaction), etcd.answer(compaction)]);
         // Let every node apply it.
         await cluster.advance(1_000);
       }

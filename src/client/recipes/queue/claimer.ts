@@ -7,12 +7,12 @@ import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { ClientEngine } from '../../engine/engine.js';
 import type { Entry } from '../../entry.js';
-import type { Kvorum } from '../../kvorum.js';
+import type { Kvorum } from '../../api.js';
 import type { LeaseState } from '../../options.js';
-import type { Patience } from '../../patience.js';
+import type { WaitScope } from '../../wait-scope.js';
 import type { Step, Transaction } from '../../transactions/types.js';
 import { nextOrStall } from '../../watch/stalls.js';
-import { seeThrough } from '../see-through.js';
+import { retryTxn } from '../retry-txn.js';
 import type { QueueKeys } from './keys.js';
 import { QueueView } from './view.js';
 
@@ -26,7 +26,7 @@ export interface Claim {
 export interface Round {
   readonly lease: LeaseState;
   /** Ends when no call wants an item any more, or the lease is lost. */
-  readonly patience: Patience;
+  readonly patience: WaitScope;
   /** How many items are wanted at this moment. */
   wanted(): number;
   onWaiting(): void;
@@ -62,7 +62,7 @@ export class Claimer {
   }
 
   /** Reads until `count` items are free beyond the reserved ones, or to the end of the queue. */
-  async look(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
+  async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
     for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reserved + count;) {
       const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
       view.addPage(results, revision, ownKey);
@@ -75,13 +75,13 @@ export class Claimer {
   /** Claims some of the wanted items, waiting for them if necessary. It may get none. */
   async take(round: Round): Promise<void> {
     if (!this.#isContended) {
-      const view = await round.patience.race(this.look(round.wanted()));
+      const view = await round.patience.race(this.readView(round.wanted()));
       if (view.freeCount > 0 && view.ahead.size === 0) {
         this.#isContended = !(await this.claim(view.free.slice(0, round.wanted()), round));
         return;
       }
     }
-    await this.#takeInTurn(round);
+    await this.#takeInOrder(round);
   }
 
   /** Resolves with whether all claims succeeded. The last one deletes `waitingKeys`, whatever its result. */
@@ -102,8 +102,8 @@ export class Claimer {
     return outcomes.every((outcome) => outcome.status === 'fulfilled' && outcome.value);
   }
 
-  async #takeInTurn(round: Round): Promise<void> {
-    const { lease, patience } = round;
+  async #takeInOrder(round: Round): Promise<void> {
+    const { lease, patience: scope } = round;
     const count = round.wanted();
     if (count === 0) return;
     const key = this.#keys.waitingKey(count, lease.id);
@@ -111,13 +111,13 @@ export class Claimer {
       let view = new QueueView(this.#keys);
       const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeys(count))];
       // Not raced: the key must not be written after it has been deleted below.
-      const { results, revision } = await seeThrough(this.#kv, { success }, lease);
+      const { results, revision } = await retryTxn(this.#kv, { success }, lease);
       view.addPage(results.slice(1), revision, key);
-      await patience.race(this.look(count, view, key));
+      await scope.race(this.readView(count, view, key));
       this.#isContended = view.ahead.size > 0 || view.freeCount === 0;
       let end = await this.#waitForItems(view, key, round);
       while (end === 'stale') {
-        view = await patience.race(this.look(count, new QueueView(this.#keys), key));
+        view = await scope.race(this.readView(count, new QueueView(this.#keys), key));
         // Polling restarts the timer of the wait, so a free item that was left alone is taken at once.
         end =
           view.freeCount > 0 && view.freeCount <= view.reserved
@@ -180,8 +180,7 @@ export class Claimer {
   }
 
   async #withdraw(key: string, lease: LeaseState): Promise<void> {
-    if (lease.isAlive)
-      await seeThrough(this.#kv, { success: [{ delete: key }] }, lease).catch(() => undefined);
+    if (lease.isAlive) await retryTxn(this.#kv, { success: [{ delete: key }] }, lease).catch(() => undefined);
   }
 
   /**
@@ -201,7 +200,7 @@ export class Claimer {
       // An earlier attempt may have taken effect.
       failure: [{ transaction: { compare: [{ key, leaseId: lease.id, value }], success: read } }, ...deletes],
     };
-    const { succeeded, results } = await seeThrough(this.#kv, claiming, lease);
+    const { succeeded, results } = await retryTxn(this.#kv, claiming, lease);
     const found = succeeded ? results.slice(1) : (results[0]?.transaction?.results ?? []);
     const [item, claim] = found.map((result) => result.entry);
     return item === undefined || claim === undefined ? undefined : { item, key, token: claim.createRevision };

@@ -4,10 +4,10 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
 import type { Alarm } from '../../engine/timer-queue.js';
-import type { Kvorum } from '../../kvorum.js';
+import type { Kvorum } from '../../api.js';
 import type { OpenLease } from '../../leases/open-lease.js';
-import { isLate } from '../../leases/timed-keys.js';
-import { Patience } from '../../patience.js';
+import { isTransient } from '../../leases/ttl-keys.js';
+import { WaitScope } from '../../wait-scope.js';
 import { Claimer, type Claim } from './claimer.js';
 import { OpenJob } from './job.js';
 import type { QueueKeys } from './keys.js';
@@ -49,7 +49,7 @@ export class Dispatcher {
   #lease: OpenLease | undefined;
   #granting: Promise<OpenLease> | undefined;
   /** Of the current round for the waiting calls. */
-  #round: Patience | undefined;
+  #round: WaitScope | undefined;
   /** The current round has found no item and waits. */
   #isWaiting = false;
 
@@ -60,13 +60,13 @@ export class Dispatcher {
   }
 
   /** Resolves with `undefined` only if `once` is set and no item is free. */
-  take(owner: object, once: boolean, patience: Patience): Promise<OpenJob | undefined> {
+  take(owner: object, once: boolean, scope: WaitScope): Promise<OpenJob | undefined> {
     const takers = once ? this.#trying : this.#waiting;
     return new Promise((resolve, reject) => {
       const taker: Taker = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
       takers.add(taker);
       // A taker leaves its set in the same step in which it is settled, so no job goes to one that gave up.
-      patience.onEnd((error) => this.#dismiss(takers, [taker], error));
+      scope.onEnd((error) => this.#dismiss(takers, [taker], error));
       if (!this.#loops.has(takers)) this.#loops.set(takers, this.#serve(takers));
     });
   }
@@ -109,7 +109,7 @@ export class Dispatcher {
         else
           this.#dismiss(
             takers,
-            served.filter(({ hasWaited }) => !hasWaited || !isLate(error)),
+            served.filter(({ hasWaited }) => !hasWaited || !isTransient(error)),
             error,
           );
       }
@@ -121,13 +121,13 @@ export class Dispatcher {
   async #waitForJobs(lease: OpenLease): Promise<void> {
     const takers = this.#waiting;
     if (takers.size === 0) return;
-    const patience = new Patience();
-    this.#round = patience;
+    const scope = new WaitScope();
+    this.#round = scope;
     try {
-      patience.endWith(lease.signal, (cause) => cause as KvorumError);
+      scope.endWith(lease.signal, (cause) => cause as KvorumError);
       await this.#claimer.take({
         lease,
-        patience,
+        patience: scope,
         wanted: () => Math.min(takers.size, batchMax),
         onWaiting: () => {
           this.#isWaiting = true;
@@ -137,7 +137,7 @@ export class Dispatcher {
       });
     } finally {
       this.#isWaiting = false;
-      patience.close();
+      scope.close();
     }
   }
 
@@ -145,7 +145,7 @@ export class Dispatcher {
     for (let hasLost = false; ; hasLost = true) {
       const left = takers.filter((taker) => this.#trying.has(taker));
       if (left.length === 0) return;
-      const { free, reserved } = await this.#claimer.look(hasLost ? batchMax : left.length);
+      const { free, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
       for (const taker of left.slice(free.length)) if (this.#trying.delete(taker)) taker.resolve(undefined);
       if (free.length === 0) return;
       // After losing a race it moves away from the items that the other clients choose.

@@ -3,10 +3,10 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Entry } from '../../entry.js';
-import type { Kvorum } from '../../kvorum.js';
+import type { Kvorum } from '../../api.js';
 import type { LeaseState, WriteOptions } from '../../options.js';
 import type { Transaction } from '../../transactions/types.js';
-import { commit, seeThrough } from '../see-through.js';
+import { commit, retryTxn } from '../retry-txn.js';
 import type { Job } from '../types.js';
 import type { Claim } from './claimer.js';
 
@@ -69,7 +69,7 @@ export class OpenJob implements Job {
   }
 
   async #giveBackEventually(): Promise<void> {
-    if (this.lease.isAlive) await seeThrough(this.#kv, this.#unclaiming, this.lease).catch(() => undefined);
+    if (this.lease.isAlive) await retryTxn(this.#kv, this.#unclaiming, this.lease).catch(() => undefined);
     this.#end();
   }
 

@@ -3,10 +3,10 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
-import type { Kvorum } from '../../kvorum.js';
+import type { Kvorum } from '../../api.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
-import type { Patience } from '../../patience.js';
-import { commit } from '../see-through.js';
+import type { WaitScope } from '../../wait-scope.js';
+import { commit } from '../retry-txn.js';
 import type { Job, Queue } from '../types.js';
 import type { Dispatcher } from './dispatcher.js';
 import type { QueueKeys } from './keys.js';
@@ -17,7 +17,7 @@ export interface QueueCalls {
   /** The dispatcher that all objects of this queue share. It is created on demand. */
   dispatcher(): Dispatcher;
   /** Validates the options and returns what ends the wait. */
-  patience(options: TakeOptions): Patience;
+  scope(options: TakeOptions): WaitScope;
 }
 
 export class OpenQueue implements Queue {
@@ -38,16 +38,16 @@ export class OpenQueue implements Queue {
   }
 
   async take(options: TakeOptions = {}): Promise<Job> {
-    const patience = this.#calls.patience(options);
+    const scope = this.#calls.scope(options);
     try {
       if (this.#disposed !== undefined) throw this.#closedError();
-      if (patience.end !== undefined) throw patience.end;
+      if (scope.end !== undefined) throw scope.end;
       this.#dispatcher = this.#calls.dispatcher();
-      const job = await this.#dispatcher.take(this, options.waitMs === 0, patience);
+      const job = await this.#dispatcher.take(this, options.waitMs === 0, scope);
       if (job !== undefined) return job;
       throw new KvorumError('TIMEOUT', `queue ${this.name}: no job is free, and waitMs is 0`);
     } finally {
-      patience.close();
+      scope.close();
     }
   }
 

@@ -5,8 +5,8 @@ import type { ExpireTablesCommand } from '../../commands.js';
 import type { LeaderCommandRule } from '../rule.js';
 
 export const expireTables: LeaderCommandRule<ExpireTablesCommand> = {
-  apply({ change, tables }, run) {
-    for (const table of tables.all) table.expire(run.clusterTimeMs, run.effects);
+  apply({ change, tables }, context) {
+    for (const table of tables.all) table.expire(context.clusterTimeMs, context.effects);
     return change.result('OK', 0);
   },
 };

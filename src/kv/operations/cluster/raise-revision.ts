@@ -8,7 +8,7 @@ import type { OperationRule } from '../rule.js';
 export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
   growsStore: () => false,
   endsSession: false,
-  keepsOutcome: true,
+  cachesResult: true,
 
   touches() {
     // No key is read or written.

@@ -7,21 +7,21 @@ import { existingOf, holds } from './condition.js';
 export const put: OperationRule<PutOperation> = {
   growsStore: () => true,
   endsSession: false,
-  keepsOutcome: true,
+  cachesResult: true,
 
   touches({ key }, visitor) {
     visitor.key('write', key);
   },
 
-  apply({ layers, change, tables }, run, { key, value, condition, leaseId = 0 }) {
+  apply({ memtables, change, tables }, context, { key, value, condition, leaseId = 0 }) {
     // Request validation checks this too. Checking here guarantees that stored records are well formed.
     if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.valueBytesMax) {
       return change.result('TOO_LARGE', 0);
     }
-    const previous = layers.head(key);
+    const previous = memtables.head(key);
     if (!holds(condition, existingOf(previous))) return change.result('CONFLICT', 0);
-    const refusal = leaseId === 0 ? undefined : tables.leases.refusal(leaseId, key, run.principal);
-    if (refusal !== undefined) return change.result(refusal, 0);
+    const rejection = leaseId === 0 ? undefined : tables.leases.checkAttach(leaseId, key, context.principal);
+    if (rejection !== undefined) return change.result(rejection, 0);
     change.put(key, value, previous, leaseId);
     return change.result('OK', 0);
   },

@@ -5,17 +5,17 @@ import { assert } from '../../../base/assert.js';
 import { kvLimits, type ExpireLeasesCommand } from '../../commands.js';
 import type { Lease } from '../../tables/leases.js';
 import type { LeaderCommandRule } from '../rule.js';
-import { Ending } from './ending.js';
+import { LeaseDeletion } from './delete-leases.js';
 
 export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
-  apply(scope, run) {
+  apply(scope, context) {
     const { change, tables } = scope;
-    if (run.load === undefined) {
-      change.begin(run);
-      run.load = new Ending(firstOf(tables.leases.due(run.clusterTimeMs)));
+    if (context.load === undefined) {
+      change.begin(context);
+      context.load = new LeaseDeletion(firstOf(tables.leases.due(context.clusterTimeMs)));
     }
-    assert(run.load instanceof Ending, 'another command is in progress');
-    return run.load.isDone(scope) ? change.result('OK', change.count) : undefined;
+    assert(context.load instanceof LeaseDeletion, 'another command is in progress');
+    return context.load.advance(scope) ? change.result('OK', change.count) : undefined;
   },
 };
 

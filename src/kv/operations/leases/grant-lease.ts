@@ -6,18 +6,18 @@ import type { OperationRule } from '../rule.js';
 export const grantLease: OperationRule<GrantLeaseOperation> = {
   growsStore: () => true,
   endsSession: false,
-  keepsOutcome: true,
+  cachesResult: true,
 
   touches() {
     // No key.
   },
 
-  apply({ change, tables }, run, { leaseId, ttlMs }) {
+  apply({ change, tables }, context, { leaseId, ttlMs }) {
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     if (ttlMs > kvLimits.leaseTtlMsMax) return change.result('INVALID_ARGUMENT', 0);
-    const { principal } = run;
+    const { principal } = context;
     // No other effect of the command includes the owner, so hash it here.
-    if (principal !== undefined) run.effects.text(principal);
-    return change.result(tables.leases.grant(leaseId, ttlMs, run.clusterTimeMs, principal), 0);
+    if (principal !== undefined) context.effects.text(principal);
+    return change.result(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);
   },
 };

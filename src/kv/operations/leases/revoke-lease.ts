@@ -4,24 +4,24 @@ import { assert } from '../../../base/assert.js';
 import type { RevokeLeaseOperation } from '../../commands.js';
 import { mayUse } from '../../tables/owner.js';
 import type { OperationRule } from '../rule.js';
-import { Ending } from './ending.js';
+import { LeaseDeletion } from './delete-leases.js';
 
 export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   growsStore: () => false,
   endsSession: false,
-  keepsOutcome: true,
+  cachesResult: true,
 
   touches() {
     // The deleted keys are those attached to the lease, which only the state knows.
   },
 
-  apply(scope, run, { leaseId }) {
+  apply(scope, context, { leaseId }) {
     const { change, tables } = scope;
     const lease = tables.leases.get(leaseId);
     if (lease === undefined) return change.result('LEASE_NOT_FOUND', 0);
-    if (!mayUse(lease.owner, run.principal)) return change.result('DENIED', 0);
-    run.load ??= new Ending([lease]);
-    assert(run.load instanceof Ending, 'another command is in progress');
-    return run.load.isDone(scope) ? change.result('OK', change.count) : undefined;
+    if (!mayUse(lease.owner, context.principal)) return change.result('DENIED', 0);
+    context.load ??= new LeaseDeletion([lease]);
+    assert(context.load instanceof LeaseDeletion, 'another command is in progress');
+    return context.load.advance(scope) ? change.result('OK', change.count) : undefined;
   },
 };

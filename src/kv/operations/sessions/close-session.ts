@@ -6,14 +6,14 @@ import type { OperationRule } from '../rule.js';
 export const closeSession: OperationRule<CloseSessionOperation> = {
   growsStore: () => false,
   endsSession: true,
-  keepsOutcome: false,
+  cachesResult: false,
 
   touches() {
     // No key.
   },
 
-  apply({ change, tables }, run, _operation, session) {
-    tables.sessions.close(session, run.clusterTimeMs);
+  apply({ change, tables }, context, _operation, session) {
+    tables.sessions.close(session, context.clusterTimeMs);
     return change.result('OK', 0);
   },
 };

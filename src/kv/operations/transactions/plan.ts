@@ -9,7 +9,7 @@ import {
   kvLimits,
   type Compare,
   type CompareUnchanged,
-  type KeptCode,
+  type CachedCode,
   type KeySpan,
   type LeaseId,
   type MutateStep,
@@ -18,18 +18,18 @@ import {
   type Revision,
   type TransactionOperation,
 } from '../../commands.js';
-import type { Candidate, Layers } from '../../layers.js';
+import type { Candidate, Memtables } from '../../memtables.js';
 import type { Head } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
-import type { LeaseRefusal, LeaseTable } from '../../tables/leases.js';
+import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
 import { existingOf } from '../keys/condition.js';
-import { RangeLoad, type RangeLoadPlan } from '../keys/range-load.js';
-import type { Load, Needed } from '../load.js';
+import { RangePrefetch, type RangePrefetchOptions } from '../keys/range-prefetch.js';
+import type { Prefetch, Needed } from '../prefetch.js';
 import { numberHolds, valueHolds } from './compare.js';
 import type { KeyCount } from './key-count.js';
 import { mutated } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
-import { stampedKey } from './stamps.js';
+import { sequentialKey } from './sequential-keys.js';
 import { isSpan, isWithin, type PlainStep } from './walk.js';
 
 /** One key that is written: its new value, or `undefined` where it is deleted. */
@@ -40,37 +40,37 @@ export interface PlannedWrite {
 }
 
 /** The reason why a transaction is rejected as a whole. */
-export interface PlanRefusal {
-  readonly code: Extract<KeptCode, 'INVALID_ARGUMENT'> | LeaseRefusal;
+export interface PlanRejection {
+  readonly code: Extract<CachedCode, 'INVALID_ARGUMENT'> | LeaseRejection;
   /** The index of the failing step among the steps of the branches taken. */
   readonly step: number;
 }
 
 /** The write of a sequential key, which is generated once all earlier writes are known. */
-interface StampedWrite {
+interface SequentialWrite {
   readonly prefix: ByteString;
   readonly value: Uint8Array;
   readonly leaseId: LeaseId;
   /** The index of its step. */
-  readonly place: number;
+  readonly stepIndex: number;
 }
 
 /** Store lookups per tick. Each takes a few microseconds. */
-const turnKeysMax = 200;
+const keysPerTickMax = 200;
 /** Steps per tick, including those without a lookup. Each takes under a microsecond. */
-const turnStepsMax = 1_000;
+const stepsPerTickMax = 1_000;
 
-export class Plan implements Load {
+export class Plan implements Prefetch {
   /** In the order of the steps. A key that is deleted may not exist, or be deleted twice. */
   private writes: PlannedWrite[] = [];
   private written = 0;
   /** Keyed by index in `writes`. */
-  private readonly stamped = new Map<number, StampedWrite>();
+  private readonly sequential = new Map<number, SequentialWrite>();
   /** The number of steps planned so far, not counting nested transactions themselves. */
   private steps = 0;
-  private refused: PlanRefusal | undefined;
-  private readonly layers: Layers;
-  private readonly leases: Pick<LeaseTable, 'refusal'>;
+  private rejected: PlanRejection | undefined;
+  private readonly memtables: Memtables;
+  private readonly leases: Pick<LeaseTable, 'checkAttach'>;
   private readonly principal: PrincipalName | undefined;
   /** The number of keys that the transaction attaches to each lease. */
   private readonly leased = new Map<LeaseId, number>();
@@ -79,29 +79,29 @@ export class Plan implements Load {
   private readonly operation: TransactionOperation;
   private readonly work: Generator<Needed, void, void>;
   /** The prefetch in progress. It is closed as soon as it completes. */
-  private loading: Load | undefined;
+  private loading: Prefetch | undefined;
   /** The key and value size of each put so far. */
   private readonly putBytes = new Map<ByteString, number>();
-  private way = '';
+  private branches = '';
   /** Whether a compared or deleted span exceeds the limits of one command. */
   private isOver = false;
   private readonly count: KeyCount;
   private bytesRead = 0;
-  private turnKeys = 0;
+  private tickKeys = 0;
   private waitsFor: StoreRange | undefined;
   private recent: RecentWrites | undefined;
 
   /** `state` is the state before the transaction. */
   constructor(
-    layers: Layers,
-    leases: Pick<LeaseTable, 'refusal'>,
+    memtables: Memtables,
+    leases: Pick<LeaseTable, 'checkAttach'>,
     state: { readonly revision: Revision; readonly compactedRevision: Revision },
     operation: TransactionOperation,
     principal: PrincipalName | undefined,
     count: KeyCount,
   ) {
     this.count = count;
-    this.layers = layers;
+    this.memtables = memtables;
     this.leases = leases;
     this.principal = principal;
     this.newest = state.revision;
@@ -112,7 +112,7 @@ export class Plan implements Load {
 
   /** The branches taken, encoded as in the result's `path`. */
   get path(): ByteString {
-    return this.way;
+    return this.branches;
   }
 
   /** The number of keys examined so far. */
@@ -126,8 +126,8 @@ export class Plan implements Load {
   }
 
   /** Set if a step of a branch taken is invalid. The transaction then has no effect. */
-  get refusal(): PlanRefusal | undefined {
-    return this.refused;
+  get rejection(): PlanRejection | undefined {
+    return this.rejected;
   }
 
   /** The next write, or `undefined` after the last. Call only once planning is complete. */
@@ -138,7 +138,7 @@ export class Plan implements Load {
   needs(): Needed | undefined {
     if (this.waitsFor !== undefined) return this.waitsFor;
     const { done, value } = this.work.next();
-    if (done === true || this.isTooLarge || this.refused !== undefined) return undefined;
+    if (done === true || this.isTooLarge || this.rejected !== undefined) return undefined;
     if (value !== 'turn') this.waitsFor = value;
     return value;
   }
@@ -154,29 +154,29 @@ export class Plan implements Load {
   }
 
   private *decide(): Generator<Needed, void, void> {
-    yield* this.reach(this.operation);
-    if (this.stamped.size > 0 && !this.isTooLarge) yield* this.stamp();
+    yield* this.planTransaction(this.operation);
+    if (this.sequential.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
-  private *reach(transaction: TransactionOperation): Generator<Needed, void, void> {
+  private *planTransaction(transaction: TransactionOperation): Generator<Needed, void, void> {
     let holds = true;
     for (const compare of transaction.compare) {
-      holds = yield* this.judge(compare);
+      holds = yield* this.evaluate(compare);
       if (!holds || this.isTooLarge) break;
     }
-    this.way += holds ? '\x01' : '\x00';
+    this.branches += holds ? '\x01' : '\x00';
     for (const step of holds ? transaction.success : transaction.failure) {
-      if (this.isTooLarge || this.refused !== undefined) return;
+      if (this.isTooLarge || this.rejected !== undefined) return;
       if (step.kind === 'transaction') {
-        yield* this.reach(step);
+        yield* this.planTransaction(step);
       } else {
-        yield* this.take(step);
-        if (++this.steps % turnStepsMax === 0) yield 'turn';
+        yield* this.planStep(step);
+        if (++this.steps % stepsPerTickMax === 0) yield 'turn';
       }
     }
   }
 
-  private *judge(compare: Compare): Generator<Needed, boolean, void> {
+  private *evaluate(compare: Compare): Generator<Needed, boolean, void> {
     if (compare.kind === 'unchanged') return yield* this.isUnchanged(compare);
     const { of } = compare;
     if (!isSpan(of)) {
@@ -185,7 +185,7 @@ export class Plan implements Load {
       if (head === undefined) return false;
       return valueHolds(compare, yield* this.valueOf({ key: of, head, version: undefined }));
     }
-    const { found } = yield* this.loadWhole(of);
+    const { found } = yield* this.loadAll(of);
     if (found.length === 0) return compare.kind !== 'value' && numberHolds(compare, undefined);
     for (const candidate of found) {
       if (this.isTooLarge) return false;
@@ -198,7 +198,7 @@ export class Plan implements Load {
     return true;
   }
 
-  private *take(step: PlainStep): Generator<Needed, void, void> {
+  private *planStep(step: PlainStep): Generator<Needed, void, void> {
     switch (step.kind) {
       case 'put':
         this.count.use(step.key);
@@ -214,7 +214,7 @@ export class Plan implements Load {
         this.count.use(undefined);
         this.count.returns(1);
         this.attach(prefix, step.leaseId);
-        this.stamped.set(this.writes.length, { prefix, value, leaseId, place: this.steps });
+        this.sequential.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.steps });
         this.writes.push({ key: prefix, value });
         this.bytesRead += prefix.length + kvLimits.stampBytes + value.length;
         return;
@@ -224,8 +224,7 @@ export class Plan implements Load {
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange':
-        for (const { key } of (yield* this.loadWhole(step)).found)
-          this.writes.push({ key, value: undefined });
+        for (const { key } of (yield* this.loadAll(step)).found) this.writes.push({ key, value: undefined });
         return;
       case 'get': {
         const head = existingOf(yield* this.head(step.key));
@@ -234,7 +233,7 @@ export class Plan implements Load {
         return;
       }
       case 'range':
-        yield* this.takeRange(step);
+        yield* this.planRange(step);
         return;
       default:
         assertNever(step);
@@ -246,8 +245,8 @@ export class Plan implements Load {
     if (leaseId === undefined) return;
     const others = this.leased.get(leaseId) ?? 0;
     this.leased.set(leaseId, others + 1);
-    const code = this.leases.refusal(leaseId, key, this.principal, others);
-    if (code !== undefined) this.refused ??= { code, step: this.steps };
+    const code = this.leases.checkAttach(leaseId, key, this.principal, others);
+    if (code !== undefined) this.rejected ??= { code, step: this.steps };
   }
 
   private *mutate(step: MutateStep): Generator<Needed, void, void> {
@@ -256,7 +255,7 @@ export class Plan implements Load {
     const before = head === undefined ? undefined : yield* this.valueOf({ key, head, version: undefined });
     const value = mutated(step, before);
     if (value === undefined) {
-      this.refused = { code: 'INVALID_ARGUMENT', step: this.steps };
+      this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
       return;
     }
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
@@ -267,35 +266,35 @@ export class Plan implements Load {
   }
 
   /** Generates the sequential keys. Deleting a missing key writes nothing, so it uses no `sub`. */
-  private *stamp(): Generator<Needed, void, void> {
+  private *assignSequentialKeys(): Generator<Needed, void, void> {
     const writes: PlannedWrite[] = [];
     const deleted = new Set<ByteString>();
     let sub = 0;
     for (const [at, write] of this.writes.entries()) {
       const { key, value } = write;
-      const stamped = this.stamped.get(at);
-      if (stamped === undefined) {
+      const sequential = this.sequential.get(at);
+      if (sequential === undefined) {
         writes.push(write);
         yield* this.lookUp();
         const isNothing =
-          value === undefined && (deleted.has(key) || existingOf(this.layers.head(key)) === undefined);
+          value === undefined && (deleted.has(key) || existingOf(this.memtables.head(key)) === undefined);
         if (value === undefined) deleted.add(key);
         if (!isNothing) sub++;
         continue;
       }
-      const made = stampedKey(stamped.prefix, this.newest + 1, sub++);
+      const generated = sequentialKey(sequential.prefix, this.newest + 1, sub++);
       yield* this.lookUp();
       // A client has already written this future key explicitly.
-      if (existingOf(this.layers.head(made)) !== undefined) {
-        this.refused ??= { code: 'INVALID_ARGUMENT', step: stamped.place };
+      if (existingOf(this.memtables.head(generated)) !== undefined) {
+        this.rejected ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
       }
-      writes.push({ key: made, value: stamped.value, leaseId: stamped.leaseId });
+      writes.push({ key: generated, value: sequential.value, leaseId: sequential.leaseId });
     }
     this.writes = writes;
   }
 
   /** A range step sees the stored keys, minus the deletes and plus the puts of earlier steps. */
-  private *takeRange(step: RangeStep): Generator<Needed, void, void> {
+  private *planRange(step: RangeStep): Generator<Needed, void, void> {
     const own = this.writes.filter(({ key }) => isWithin(key, step));
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
@@ -313,30 +312,30 @@ export class Plan implements Load {
   private *head(key: ByteString): Generator<Needed, Head | undefined, void> {
     this.count.use(key);
     yield* this.lookUp();
-    return this.layers.head(key);
+    return this.memtables.head(key);
   }
 
   /** Called before each store lookup. Yields when the tick's budget is used up. */
   private *lookUp(): Generator<Needed, void, void> {
-    if (++this.turnKeys <= turnKeysMax) return;
-    this.turnKeys = 0;
+    if (++this.tickKeys <= keysPerTickMax) return;
+    this.tickKeys = 0;
     yield 'turn';
   }
 
-  private *loadWhole(span: KeySpan): Generator<Needed, RangeLoad, void> {
+  private *loadAll(span: KeySpan): Generator<Needed, RangePrefetch, void> {
     const load = yield* this.load(span, {});
     this.isOver ||= load.tooLarge;
     return load;
   }
 
-  private *load(span: KeySpan, plan: RangeLoadPlan): Generator<Needed, RangeLoad, void> {
-    const load = new RangeLoad(this.layers, span, plan);
+  private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<Needed, RangePrefetch, void> {
+    const load = new RangePrefetch(this.memtables, span, plan);
     yield* this.fetch(load);
     for (const { key } of load.found) this.count.use(key);
     return load;
   }
 
-  private *fetch(load: Load): Generator<Needed, void, void> {
+  private *fetch(load: Prefetch): Generator<Needed, void, void> {
     this.loading = load;
     for (let needed = load.needs(); needed !== undefined; needed = load.needs()) yield needed;
     this.close();
@@ -345,7 +344,7 @@ export class Plan implements Load {
   private *valueOf({ key, head, version }: Candidate): Generator<Needed, Uint8Array, void> {
     this.bytesRead += head.valueBytes;
     yield* this.lookUp();
-    return (version ?? this.layers.version(key, head.modRevision, head.sub)).value;
+    return (version ?? this.memtables.version(key, head.modRevision, head.sub)).value;
   }
 
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
@@ -353,12 +352,12 @@ export class Plan implements Load {
     // Deletions before the compacted revision are unknown, so fail and let the client read again.
     if (since < this.compacted) return false;
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compacted };
-    const load = new RangeLoad(this.layers, of, limits);
+    const load = new RangePrefetch(this.memtables, of, limits);
     yield* this.fetch(load);
     if (!load.tooLarge) return !load.found.some(({ head }) => head.modRevision > since);
     if (this.recent === undefined) {
       const since = Math.max(oldestSince(this.operation), this.compacted);
-      this.recent = new RecentWrites(this.layers, since, this.newest);
+      this.recent = new RecentWrites(this.memtables, since, this.newest);
       yield* this.fetch(this.recent);
     }
     const { isTooMany, writes } = this.recent;

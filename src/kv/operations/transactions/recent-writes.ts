@@ -4,32 +4,32 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits, type Revision } from '../../commands.js';
-import type { Layers } from '../../layers.js';
-import { historyPage, placeOf, subMax, type HistoryPlace } from '../../records/schema.js';
+import type { Memtables } from '../../memtables.js';
+import { historyPage, positionOf, subMax, type HistoryPosition } from '../../records/schema.js';
 import { decodeVersion } from '../../records/version-record.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
-import type { Load } from '../load.js';
+import type { Prefetch } from '../prefetch.js';
 
 export interface Write {
   readonly key: ByteString;
   readonly revision: Revision;
 }
 
-export class RecentWrites implements Load {
+export class RecentWrites implements Prefetch {
   readonly writes: Write[] = [];
   private valueBytes = 0;
   /** The position after which the store is read next, up to revision `through`. */
-  private place: HistoryPlace;
+  private position: HistoryPosition;
   private readonly through: Revision;
   private isAtEnd: boolean;
 
   /** `newest` is the current revision. */
-  constructor(layers: Layers, since: Revision, newest: Revision) {
-    this.place = { revision: since, sub: subMax };
+  constructor(memtables: Memtables, since: Revision, newest: Revision) {
+    this.position = { revision: since, sub: subMax };
     // Revisions that are no longer in memory are durable in the store.
-    this.through = (layers.historyFrom ?? newest + 1) - 1;
+    this.through = (memtables.historyFrom ?? newest + 1) - 1;
     this.isAtEnd = this.through <= since;
-    for (const { key, modRevision, valueBytes } of layers.versionsAfter(since)) {
+    for (const { key, modRevision, valueBytes } of memtables.versionsAfter(since)) {
       this.add(key, modRevision, valueBytes);
       if (this.isTooMany) return;
     }
@@ -43,15 +43,15 @@ export class RecentWrites implements Load {
 
   needs(): StoreRange | undefined {
     if (this.isAtEnd || this.isTooMany) return undefined;
-    return historyPage(this.place, this.through);
+    return historyPage(this.position, this.through);
   }
 
   /** Throws CORRUPT. */
   provide(_range: StoreRange, records: readonly StoreRecord[]): void {
     this.isAtEnd = records.length === 0;
     for (const { key: storeKey, value } of records) {
-      this.place = placeOf(storeKey) ?? this.place;
-      const { revision, sub } = this.place;
+      this.position = positionOf(storeKey) ?? this.position;
+      const { revision, sub } = this.position;
       const version = decodeVersion(value, undefined, revision, sub);
       this.add(version.key, revision, version.valueBytes);
     }

@@ -10,7 +10,7 @@ import { Plan } from './plan.js';
 import { allSteps, visitTransaction, writesValue } from './walk.js';
 
 /** Each write takes a few microseconds. */
-const turnWritesMax = 300;
+const writesPerTickMax = 300;
 
 export const transaction: OperationRule<TransactionOperation> = {
   growsStore: (operation) => {
@@ -18,27 +18,34 @@ export const transaction: OperationRule<TransactionOperation> = {
     return false;
   },
   endsSession: false,
-  keepsOutcome: true,
+  cachesResult: true,
 
   touches: visitTransaction,
 
-  needs({ layers, change, tables, software }, run, operation) {
-    const isDistinct = software.commandLevels.distinctKeys <= run.formatLevel;
-    run.load ??= new Plan(layers, tables.leases, change, operation, run.principal, new KeyCount(isDistinct));
-    return run.load.needs();
+  needs({ memtables, change, tables, software }, context, operation) {
+    const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
+    context.load ??= new Plan(
+      memtables,
+      tables.leases,
+      change,
+      operation,
+      context.principal,
+      new KeyCount(isDistinct),
+    );
+    return context.load.needs();
   },
 
-  apply({ layers, change }, run) {
-    const plan = run.load;
+  apply({ memtables, change }, context) {
+    const plan = context.load;
     assert(plan instanceof Plan, 'a transaction was not planned');
     if (plan.isTooLarge) return change.result('TOO_LARGE', plan.keys);
-    const { refusal } = plan;
-    if (refusal !== undefined) return change.result(refusal.code, refusal.step, plan.path);
-    for (let turn = 0; turn < turnWritesMax; turn++) {
+    const { rejection } = plan;
+    if (rejection !== undefined) return change.result(rejection.code, rejection.step, plan.path);
+    for (let i = 0; i < writesPerTickMax; i++) {
       const write = plan.nextWrite();
       if (write === undefined) return change.result('OK', change.count, plan.path);
       const { key, value, leaseId = 0 } = write;
-      const previous = layers.head(key);
+      const previous = memtables.head(key);
       const existing = existingOf(previous);
       if (value !== undefined) change.put(key, value, previous, leaseId);
       else if (existing !== undefined) change.delete(key, existing);

@@ -4,7 +4,7 @@ import { assertNever } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
 import type { TouchVisitor } from '../rule.js';
-import { underPrefix } from './stamps.js';
+import { underPrefix } from './sequential-keys.js';
 
 /** A step that is not a nested transaction. */
 export type PlainStep = Exclude<TransactionStep, TransactionOperation>;

@@ -8,7 +8,13 @@
 import { describeOperation, type OperationRecord, tookEffect } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import { evidenceByKey, type KeyEvidence, type KnownVersion, namedBy, writtenBy } from './known-versions.js';
+import {
+  evidenceByKey,
+  type KeyEvidence,
+  type KnownVersion,
+  reportedVersion,
+  valueWritten,
+} from './known-versions.js';
 import { RevisionSpace } from './revision-space.js';
 import type { Timeline } from './timeline.js';
 import { checkVersionCount } from './version-count.js';
@@ -34,15 +40,15 @@ export function checkWrittenOnce(
     const message = `${describeOperation(operation)}; in history at ${revisionsOf(written)}`;
     violations.add('appliedTwice', client, message);
   }
-  const isWithout = result?.kind === 'failed' && result.outcome === 'none';
+  const hadNoEffect = result?.kind === 'failed' && result.outcome === 'none';
   const isConflict = result?.kind === 'written' && result.code === 'CONFLICT';
-  if ((isWithout || isConflict) && written.length > 0) {
+  if ((hadNoEffect || isConflict) && written.length > 0) {
     violations.add('falseFailure', client, `${describeOperation(operation)}; but the write is in history`);
   }
 }
 
 /** Checks that no two acknowledged writes of a run share a revision. */
-export class OneRevisionEach {
+export class UniqueRevisionChecker {
   private readonly violations: Violations;
   private readonly claimed = new Map<number, OperationRecord>();
 
@@ -78,9 +84,9 @@ export class OneRevisionEach {
 export function checkExactlyOnce(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
   const space = new RevisionSpace(operations);
-  const ofKeys = evidenceByKey(operations);
-  checkOneRevisionEach(ofKeys, findings);
-  for (const evidence of ofKeys) {
+  const perKey = evidenceByKey(operations);
+  checkUniqueRevisions(perKey, findings);
+  for (const evidence of perKey) {
     checkValuesOnce(evidence, findings);
     checkVersionCount(evidence, space, findings);
   }
@@ -88,15 +94,15 @@ export function checkExactlyOnce(operations: readonly HistoryOperation[]): Findi
 }
 
 /** Each revision belongs to one write. It spans several keys only for a multi-key delete. */
-function checkOneRevisionEach(ofKeys: readonly KeyEvidence[], findings: Findings): void {
+function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings): void {
   const owners = new Map<number, KnownVersion>();
-  for (const operation of ofKeys.flatMap(({ operations }) => operations)) {
-    const named = namedBy(operation);
-    if (named === undefined) continue;
-    const other = owners.get(named.revision);
-    if (other === undefined || named.isOwn) owners.set(named.revision, named);
+  for (const operation of perKey.flatMap(({ operations }) => operations)) {
+    const reported = reportedVersion(operation);
+    if (reported === undefined) continue;
+    const other = owners.get(reported.revision);
+    if (other === undefined || reported.isOwn) owners.set(reported.revision, reported);
     if (other === undefined || other.source === operation) continue;
-    if ((named.isOwn && other.isOwn) || operation.k !== other.source.k) {
+    if ((reported.isOwn && other.isOwn) || operation.k !== other.source.k) {
       findings.add('revisionSequence', 'it shares its revision with another write', operation, other.source);
     }
   }
@@ -106,22 +112,22 @@ function checkOneRevisionEach(ofKeys: readonly KeyEvidence[], findings: Findings
 function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void {
   const writers = new Map<string, HistoryOperation | 'many'>();
   for (const operation of operations) {
-    const value = operation.op === 'get' ? null : writtenBy(operation);
+    const value = operation.op === 'get' ? null : valueWritten(operation);
     if (value !== null) writers.set(value, writers.has(value) ? 'many' : operation);
   }
-  const placeOf = new Map<string, KnownVersion>();
+  const versionByValue = new Map<string, KnownVersion>();
   for (const operation of operations) {
-    const named = namedBy(operation);
-    if (named === undefined || named.value === null) continue;
-    const writer = writers.get(named.value);
+    const reported = reportedVersion(operation);
+    if (reported === undefined || reported.value === null) continue;
+    const writer = writers.get(reported.value);
     if (writer === undefined || writer === 'many') continue;
     if (writer.out.st === 'fail') {
       findings.add('falseFailure', 'it failed, but its value was read', writer, operation);
     }
-    const other = placeOf.get(named.value);
-    if (other === undefined) placeOf.set(named.value, named);
-    else if (other.revision !== named.revision) {
-      const reason = `its value appears at revisions ${other.revision} and ${named.revision}`;
+    const other = versionByValue.get(reported.value);
+    if (other === undefined) versionByValue.set(reported.value, reported);
+    else if (other.revision !== reported.revision) {
+      const reason = `its value appears at revisions ${other.revision} and ${reported.revision}`;
       const evidence = [other.source, operation].filter((source) => source !== writer);
       findings.add('appliedTwice', reason, writer, ...evidence);
     }

@@ -56,18 +56,18 @@ function evidenceOf(key: string, operations: readonly HistoryOperation[]): KeyEv
   const contradictions: [KnownVersion, KnownVersion][] = [];
   const unplaced: HistoryOperation[] = [];
   for (const operation of operations) {
-    const named = namedBy(operation);
-    if (named === undefined) {
+    const reported = reportedVersion(operation);
+    if (reported === undefined) {
       if (mayHaveWritten(operation)) unplaced.push(operation);
       continue;
     }
-    const known = versions.get(named.revision);
-    if (known !== undefined && tellsOtherwise(known, named)) contradictions.push([named, known]);
-    versions.set(named.revision, known === undefined ? named : together(known, named));
+    const known = versions.get(reported.revision);
+    if (known !== undefined && conflicts(known, reported)) contradictions.push([reported, known]);
+    versions.set(reported.revision, known === undefined ? reported : merge(known, reported));
   }
   const unplacedSince = new Map<string | null, number>();
   for (const write of unplaced) {
-    const value = writtenBy(write);
+    const value = valueWritten(write);
     unplacedSince.set(value, Math.min(unplacedSince.get(value) ?? Infinity, write.call));
   }
   const ascending = [...versions.values()].sort((a, b) => a.revision - b.revision);
@@ -78,13 +78,13 @@ function evidenceOf(key: string, operations: readonly HistoryOperation[]): KeyEv
  * Merges two reports of one version. The writer is preferred as the source, but often only a reader knows the
  * version number. A second writer has already been recorded as a contradiction.
  */
-function together(known: KnownVersion, named: KnownVersion): KnownVersion {
-  const { version, numberedBy } = known.version === undefined ? named : known;
-  return { ...(named.isOwn && !known.isOwn ? named : known), version, numberedBy };
+function merge(known: KnownVersion, reported: KnownVersion): KnownVersion {
+  const { version, numberedBy } = known.version === undefined ? reported : known;
+  return { ...(reported.isOwn && !known.isOwn ? reported : known), version, numberedBy };
 }
 
 /** The version that the operation wrote or read, if its response reports one. */
-export function namedBy(source: HistoryOperation): KnownVersion | undefined {
+export function reportedVersion(source: HistoryOperation): KnownVersion | undefined {
   const { op, out } = source;
   const { rev, mod, ver } = out;
   if (isOwnRevision(source) && rev !== undefined) {
@@ -98,13 +98,13 @@ export function namedBy(source: HistoryOperation): KnownVersion | undefined {
       isOwn: true,
     };
   }
-  const found = foundBy(source);
+  const found = valueRead(source);
   if (found === undefined || found === null || mod === undefined) return undefined;
   return { revision: mod, value: found, version: ver, numberedBy: source, source, isOwn: false };
 }
 
 /** The value that the operation read: null if the key was absent, `undefined` if not reported. */
-export function foundBy({ op, out }: HistoryOperation): string | null | undefined {
+export function valueRead({ op, out }: HistoryOperation): string | null | undefined {
   if (op === 'delete') return out.st === 'ok' && out.n === 0 ? null : undefined;
   return out.st === 'unknown' || (op !== 'get' && op !== 'cas') ? undefined : out.v;
 }
@@ -124,7 +124,7 @@ function mayHaveWritten({ op, out }: HistoryOperation): boolean {
 }
 
 /** The value after the write; null for a deletion. */
-export function writtenBy({ op, v }: HistoryOperation): string | null {
+export function valueWritten({ op, v }: HistoryOperation): string | null {
   return op === 'delete' ? null : (v ?? null);
 }
 
@@ -145,7 +145,7 @@ export function countVersions({ versions }: KeyEvidence, revision: number): numb
   return low;
 }
 
-function tellsOtherwise(a: KnownVersion, b: KnownVersion): boolean {
+function conflicts(a: KnownVersion, b: KnownVersion): boolean {
   const sameVersion = a.version === undefined || b.version === undefined || a.version === b.version;
   return a.value !== b.value || !sameVersion || (a.isOwn && b.isOwn);
 }

@@ -10,7 +10,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
-import { type FixedKey, fixedKeys, isJoining } from './joined-keys.js';
+import { type FixedKey, fixedKeys, isMultiKeyDelete } from './multi-key-deletes.js';
 import { absent, nothing, prune, type Register, registerOf } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
 import { smallestViolation } from '../search/smallest-violation.js';
@@ -61,23 +61,23 @@ export function checkLinearizability(
     if (result.result === 'undecided') undecided ??= result;
   }
   if (undecided !== undefined) return undecided;
-  for (const operation of operations.filter(isJoining)) {
-    const result = checkJoined(operation, ofKeys, budget, limits);
+  for (const operation of operations.filter(isMultiKeyDelete)) {
+    const result = checkMultiKeyDelete(operation, ofKeys, budget, limits);
     if (result.result !== 'linearizable') return result;
   }
   return { result: 'linearizable' };
 }
 
 /** Checks that a multi-key delete can have been atomic. Each key is already linearizable alone. */
-function checkJoined(
-  joining: HistoryOperation,
+function checkMultiKeyDelete(
+  deletion: HistoryOperation,
   ofKeys: ReadonlyMap<string, readonly HistoryOperation[]>,
   budget: SearchBudget,
   limits: SearchLimits,
 ): LinearizabilityResult {
-  const key = joining.k;
+  const key = deletion.k;
   const refuted: FixedKey[] = [];
-  for (const keys of fixedKeys(joining, ofKeys)) {
+  for (const keys of fixedKeys(deletion, ofKeys)) {
     const wrong = keys.find(({ operations }) => {
       budget.forgetConfigurations();
       return searchUnlessObvious(registerOf(operations), budget).kind !== 'linearizable';
@@ -90,7 +90,7 @@ function checkJoined(
   const proofs = refuted.map((one) => checkKey(one.key, one.operations, new SearchBudget(limits), limits));
   const proof = new Set(proofs.flatMap((one) => (one.result === 'violation' ? one.smallest : [])));
   const smallest = [...new Set([...ofKeys.values()].flat())]
-    .filter((one) => one === joining || proof.has(one))
+    .filter((one) => one === deletion || proof.has(one))
     .sort(compareTimes);
   const explanation =
     'each key is linearizable alone, but the delete cannot have removed all of them at one instant';
@@ -138,9 +138,11 @@ type Found =
  */
 function searchUnlessObvious(register: Register, budget: SearchBudget): Found {
   const written = new Set(register.operations.map(({ writes }) => writes)).add(absent).add(nothing);
-  const invented = register.operations.find(({ needs, isOptional }) => !isOptional && !written.has(needs));
-  if (invented !== undefined) {
-    const operation = { ...invented, writes: nothing };
+  const neverWritten = register.operations.find(
+    ({ needs, isOptional }) => !isOptional && !written.has(needs),
+  );
+  if (neverWritten !== undefined) {
+    const operation = { ...neverWritten, writes: nothing };
     return { kind: 'violation', register: { ...register, operations: [operation] }, until: operation.ret };
   }
   const result = searchLinearization(prune(register), budget);

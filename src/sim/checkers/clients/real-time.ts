@@ -3,7 +3,7 @@
 // including transactions.
 
 /** An operation whose response has a revision. */
-export interface Placed<T> {
+export interface TimedOperation<T> {
   readonly operation: T;
   /** Any time unit, as long as all operations use the same one. */
   readonly called: number;
@@ -15,24 +15,24 @@ export interface Placed<T> {
   readonly isJudged?: boolean;
 }
 
-/** Calls `found` for each operation that is stale relative to one that returned before it was called. */
+/** Calls `onStale` for each operation that is stale relative to one that returned before it was called. */
 export function checkRealTimeOrder<T>(
-  placed: readonly Placed<T>[],
-  found: (behind: T, returnedBefore: T) => void,
+  timed: readonly TimedOperation<T>[],
+  onStale: (stale: T, returnedBefore: T) => void,
 ): void {
-  const byReturn = [...placed].sort((a, b) => a.returned - b.returned);
-  const byCall = [...placed].sort((a, b) => a.called - b.called);
+  const byReturn = [...timed].sort((a, b) => a.returned - b.returned);
+  const byCall = [...timed].sort((a, b) => a.called - b.called);
   let next = 0;
-  let newest: Placed<T> | undefined;
-  for (const { operation, called, revision, isWrite, isJudged = true } of byCall) {
+  let newest: TimedOperation<T> | undefined;
+  for (const { operation, called, revision, isWrite, isJudged: isChecked = true } of byCall) {
     for (;;) {
       const candidate = byReturn[next];
       if (candidate === undefined || candidate.returned >= called) break;
       next++;
       if (newest === undefined || candidate.revision >= newest.revision) newest = candidate;
     }
-    if (newest === undefined || !isJudged) continue;
-    const isBehind = isWrite ? revision <= newest.revision : revision < newest.revision;
-    if (isBehind) found(operation, newest.operation);
+    if (newest === undefined || !isChecked) continue;
+    const isStale = isWrite ? revision <= newest.revision : revision < newest.revision;
+    if (isStale) onStale(operation, newest.operation);
   }
 }

@@ -2,7 +2,7 @@
 // with an unknown revision, and how far the store had advanced at a given time.
 
 import type { HistoryOperation } from '../../history/file.js';
-import { isOwnRevision, namedBy } from './known-versions.js';
+import { isOwnRevision, reportedVersion } from './known-versions.js';
 
 export class RevisionSpace {
   /** Ascending, without duplicates. */
@@ -16,31 +16,31 @@ export class RevisionSpace {
 
   constructor(operations: readonly HistoryOperation[]) {
     const taken = new Set<number>();
-    const answers: { readonly ret: number; readonly revision: number }[] = [];
-    const asked: { readonly call: number; readonly revision: number }[] = [];
+    const responses: { readonly ret: number; readonly revision: number }[] = [];
+    const requests: { readonly call: number; readonly revision: number }[] = [];
     for (const operation of operations) {
       const { op, ret, out } = operation;
       if (op !== 'txn') {
-        const named = namedBy(operation);
+        const named = reportedVersion(operation);
         if (named !== undefined) taken.add(named.revision);
       }
       if (ret === null || out.st === 'unknown') continue;
       // An absent key has no modRevision.
       const found = out.v === null ? 0 : (out.mod ?? 0);
-      answers.push({ ret, revision: Math.max(out.rev ?? 0, found) });
+      responses.push({ ret, revision: Math.max(out.rev ?? 0, found) });
       // Just before a write, the store was one revision lower.
       const before = isOwnRevision(operation) ? 1 : 0;
-      if (out.rev !== undefined) asked.push({ call: operation.call, revision: out.rev - before });
+      if (out.rev !== undefined) requests.push({ call: operation.call, revision: out.rev - before });
     }
     this.taken = [...taken].sort((a, b) => a - b);
-    answers.sort((a, b) => a.ret - b.ret);
-    this.returns = answers.map(({ ret }) => ret);
+    responses.sort((a, b) => a.ret - b.ret);
+    this.returns = responses.map(({ ret }) => ret);
     let highest = 0;
-    this.highest = answers.map(({ revision }) => (highest = Math.max(highest, revision)));
-    asked.sort((a, b) => b.call - a.call);
+    this.highest = responses.map(({ revision }) => (highest = Math.max(highest, revision)));
+    requests.sort((a, b) => b.call - a.call);
     let lowest = Infinity;
-    this.lowest = asked.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
-    this.calls = asked.map(({ call }) => call).reverse();
+    this.lowest = requests.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
+    this.calls = requests.map(({ call }) => call).reverse();
   }
 
   /** Counts the revisions strictly between `from` and `to` that no response reports. */
@@ -55,7 +55,7 @@ export class RevisionSpace {
   }
 
   /** An upper bound on the store's revision at `time`, derived from later calls. */
-  notPassedAt(time: number): number {
+  upperBoundAt(time: number): number {
     return this.lowest[countBelow(this.calls, time + 1)] ?? Infinity;
   }
 }

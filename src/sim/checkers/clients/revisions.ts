@@ -6,7 +6,7 @@
 
 import {
   describeOperation,
-  mayBeOld,
+  mayBeStale,
   type OperationRecord,
   type RecordSeen,
   tookEffect,
@@ -16,14 +16,14 @@ import { type Finding, Findings } from '../findings.js';
 import {
   countVersions,
   evidenceByKey,
-  foundBy,
+  valueRead,
   isOwnRevision,
   type KeyEvidence,
-  namedBy,
+  reportedVersion,
   newestAt,
-  writtenBy,
+  valueWritten,
 } from './known-versions.js';
-import { checkRealTimeOrder, type Placed } from './real-time.js';
+import { checkRealTimeOrder, type TimedOperation } from './real-time.js';
 import { RevisionSpace } from './revision-space.js';
 import type { Timeline, VersionFact } from './timeline.js';
 import type { Violations } from '../violations.js';
@@ -51,7 +51,7 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
 }
 
 /** Checks the records returned by a read, or the result of a write's condition. */
-export function checkAnswers(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+export function checkResponses(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (result?.kind === 'read') {
     checkRead(operation, timeline, violations);
@@ -85,11 +85,13 @@ function checkFoundByTransaction(
       fact === undefined ? found[i] === null : isSameRecord(fact, found[i] ?? undefined),
     );
   if (isSame) return;
-  const words = expected.map((fact) => (fact === undefined ? 'nothing' : `${fact.value}@${fact.revision}`));
+  const description = expected.map((fact) =>
+    fact === undefined ? 'nothing' : `${fact.value}@${fact.revision}`,
+  );
   violations.add(
     'readValue',
     client,
-    `${describeOperation(operation)}; its steps read [${words.join(', ')}]`,
+    `${describeOperation(operation)}; its steps read [${description.join(', ')}]`,
   );
 }
 
@@ -104,8 +106,8 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
   }
   // A successful write was evaluated just before its own revision. A rejected write, or a delete that found
   // nothing, creates no revision and was evaluated at the one it reports.
-  const judgedAt = tookEffect(operation) ? result.revision - 1 : result.revision;
-  const actual = timeline.at(call.key, judgedAt)?.revision ?? 0;
+  const evaluatedAt = tookEffect(operation) ? result.revision - 1 : result.revision;
+  const actual = timeline.at(call.key, evaluatedAt)?.revision ?? 0;
   if ((actual === call.condition) !== (result.code === 'OK')) {
     violations.add('conditionJudged', client, `${describeOperation(operation)}; the key was at ${actual}`);
   }
@@ -122,8 +124,8 @@ function checkRead(operation: OperationRecord, timeline: Timeline, violations: V
     expected.length === result.records.length &&
     expected.every((fact, i) => isSameRecord(fact, result.records[i]));
   if (isSame) return;
-  const words = expected.map(({ key, value, revision }) => `${key}=${value}@${revision}`).join(', ');
-  violations.add('readValue', client, `${describeOperation(operation)}; history says [${words}]`);
+  const description = expected.map(({ key, value, revision }) => `${key}=${value}@${revision}`).join(', ');
+  violations.add('readValue', client, `${describeOperation(operation)}; history says [${description}]`);
 }
 
 function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean {
@@ -138,20 +140,20 @@ function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean 
 }
 
 /** Checks the real-time order of a whole run; see real-time.ts. */
-export function checkRevisionsInTime(operations: readonly OperationRecord[], violations: Violations): void {
-  const placed: Placed<OperationRecord>[] = [];
+export function checkRevisionsRealTime(operations: readonly OperationRecord[], violations: Violations): void {
+  const timed: TimedOperation<OperationRecord>[] = [];
   for (const operation of operations) {
     const { result, calledUs, returnedUs } = operation;
     if (result === undefined || result.kind === 'failed') continue;
     const { revision } = result;
     const isWrite = tookEffect(operation);
     const times = { called: calledUs, returned: returnedUs ?? 0 };
-    placed.push({ operation, ...times, revision, isWrite, isJudged: !mayBeOld(operation) });
+    timed.push({ operation, ...times, revision, isWrite, isJudged: !mayBeStale(operation) });
   }
-  checkRealTimeOrder(placed, (behind, returnedBefore) => {
+  checkRealTimeOrder(timed, (stale, returnedBefore) => {
     const returned = `${describeOperation(returnedBefore)} returned`;
-    const both = `${describeOperation(behind)} was called after ${returned}`;
-    violations.add('realTimeOrder', behind.client, both);
+    const both = `${describeOperation(stale)} was called after ${returned}`;
+    violations.add('realTimeOrder', stale.client, both);
   });
 }
 
@@ -179,13 +181,13 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
     }
     for (const operation of ofKey.operations) {
       checkNumbers(operation, findings);
-      checkFound(operation, ofKey, findings);
+      checkValueRead(operation, ofKey, findings);
       checkAbsentInTime(operation, ofKey, space, findings);
     }
-    checkOwnersOfVersions(ofKey, findings);
-    checkKeyInTime(ofKey, findings);
+    checkVersionWriters(ofKey, findings);
+    checkKeyRealTime(ofKey, findings);
   }
-  checkStoreInTime(evidence, findings);
+  checkStoreRealTime(evidence, findings);
   return findings.list;
 }
 
@@ -196,7 +198,7 @@ function checkNumbers(operation: HistoryOperation, findings: Findings): void {
   if (isWrite && rev === 0) {
     findings.add('revisionSequence', 'a write must have a revision of at least 1', operation);
   }
-  const there = isWrite ? writtenBy(operation) : foundBy(operation);
+  const there = isWrite ? valueWritten(operation) : valueRead(operation);
   if (there === undefined) return;
   const isWrong = there === null ? (ver ?? 0) > 0 : ver === 0 || mod === 0;
   const reason =
@@ -207,24 +209,24 @@ function checkNumbers(operation: HistoryOperation, findings: Findings): void {
 }
 
 /** Compares what an operation read with the newest known version at its revision. */
-function checkFound(operation: HistoryOperation, evidence: KeyEvidence, findings: Findings): void {
+function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, findings: Findings): void {
   const { op, exp, out } = operation;
   const isSwap = op === 'cas' && out.st === 'ok';
-  const found = isSwap ? exp : foundBy(operation);
+  const found = isSwap ? exp : valueRead(operation);
   if (found === undefined || out.rev === undefined) return;
   // The replaced value was current just before the write's revision.
   const at = isSwap && isOwnRevision(operation) ? out.rev - 1 : out.rev;
   const newest = newestAt(evidence, at);
   const id = isSwap ? 'conditionJudged' : 'readValue';
-  const named = isSwap ? undefined : namedBy(operation);
+  const named = isSwap ? undefined : reportedVersion(operation);
   if (named !== undefined && named.revision > at) {
     findings.add(id, `the value it read is newer than revision ${at}`, operation);
   } else if (newest === undefined) {
-    if (found === null || named !== undefined || isWrittenByUnplaced(found, operation, evidence)) return;
+    if (found === null || named !== undefined || mayComeFromUnknownWrite(found, operation, evidence)) return;
     findings.add(id, `no write had produced that value by revision ${at}`, operation);
   } else {
     const isSame = named === undefined ? newest.value === found : newest.revision <= named.revision;
-    if (isSame || (named === undefined && isWrittenByUnplaced(found, operation, evidence))) return;
+    if (isSame || (named === undefined && mayComeFromUnknownWrite(found, operation, evidence))) return;
     findings.add(id, `at revision ${at} the key had the value reported by:`, operation, newest.source);
   }
 }
@@ -240,10 +242,10 @@ function checkAbsentInTime(
   findings: Findings,
 ): void {
   const { call, ret, out } = operation;
-  if (foundBy(operation) !== null || out.rev !== undefined || ret === null) return;
-  const [from, to] = [space.reachedBefore(call), space.notPassedAt(ret)];
+  if (valueRead(operation) !== null || out.rev !== undefined || ret === null) return;
+  const [from, to] = [space.reachedBefore(call), space.upperBoundAt(ret)];
   const before = countVersions(evidence, from);
-  if (before === 0 || isWrittenByUnplaced(null, operation, evidence)) return;
+  if (before === 0 || mayComeFromUnknownWrite(null, operation, evidence)) return;
   const within = evidence.versions.slice(before - 1, countVersions(evidence, to));
   if (within.some(({ value }) => value === null)) return;
   const reason = `the key existed at every revision that the store can have had during the call (${from} to ${to})`;
@@ -251,9 +253,9 @@ function checkAbsentInTime(
 }
 
 /** A version that was only read must come from a write with an unknown revision. */
-function checkOwnersOfVersions(evidence: KeyEvidence, findings: Findings): void {
+function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
   for (const { value, isOwn, source, revision } of evidence.versions) {
-    if (isOwn || isWrittenByUnplaced(value, source, evidence)) continue;
+    if (isOwn || mayComeFromUnknownWrite(value, source, evidence)) continue;
     const written = evidence.versions.find((other) => other.isOwn && other.value === value);
     const reason = `no write produced that value at revision ${revision}`;
     // exactly-once.ts reports the same value at another revision.
@@ -261,7 +263,7 @@ function checkOwnersOfVersions(evidence: KeyEvidence, findings: Findings): void 
   }
 }
 
-function isWrittenByUnplaced(
+function mayComeFromUnknownWrite(
   value: string | null,
   finder: HistoryOperation,
   { unplacedSince }: KeyEvidence,
@@ -270,37 +272,37 @@ function isWrittenByUnplaced(
 }
 
 /** Checks that one key's versions respect real time, including reads that report only a modRevision. */
-function checkKeyInTime({ operations }: KeyEvidence, findings: Findings): void {
-  const placed: Placed<HistoryOperation>[] = [];
+function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void {
+  const timed: TimedOperation<HistoryOperation>[] = [];
   for (const operation of operations) {
-    const named = namedBy(operation);
+    const named = reportedVersion(operation);
     if (named === undefined || operation.ret === null) continue;
     const { call: called, ret: returned } = operation;
-    placed.push({ operation, called, returned, revision: named.revision, isWrite: named.isOwn });
+    timed.push({ operation, called, returned, revision: named.revision, isWrite: named.isOwn });
   }
-  checkRealTimeOrder(placed, (behind, returnedBefore) => {
+  checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(
       'realTimeOrder',
       'a newer version had been returned before it was called:',
-      behind,
+      stale,
       returnedBefore,
     );
   });
 }
 
 /** Checks that store-wide revisions respect real time. */
-function checkStoreInTime(evidence: readonly KeyEvidence[], findings: Findings): void {
-  const placed: Placed<HistoryOperation>[] = [];
+function checkStoreRealTime(evidence: readonly KeyEvidence[], findings: Findings): void {
+  const timed: TimedOperation<HistoryOperation>[] = [];
   for (const operation of evidence.flatMap(({ operations }) => operations)) {
     const { call: called, ret: returned, out } = operation;
     if (out.rev === undefined || returned === null || out.st === 'unknown') continue;
-    placed.push({ operation, called, returned, revision: out.rev, isWrite: isOwnRevision(operation) });
+    timed.push({ operation, called, returned, revision: out.rev, isWrite: isOwnRevision(operation) });
   }
-  checkRealTimeOrder(placed, (behind, returnedBefore) => {
+  checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(
       'realTimeOrder',
       'the store had already reached a later revision before it was called:',
-      behind,
+      stale,
       returnedBefore,
     );
   });

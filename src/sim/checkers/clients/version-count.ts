@@ -4,7 +4,7 @@
 // and needs a free revision.
 
 import type { Findings } from '../findings.js';
-import { type KeyEvidence, type KnownVersion, writtenBy } from './known-versions.js';
+import { type KeyEvidence, type KnownVersion, valueWritten } from './known-versions.js';
 import type { RevisionSpace } from './revision-space.js';
 
 /** Finds duplicated or lost writes that values alone do not reveal. */
@@ -13,7 +13,7 @@ export function checkVersionCount(
   space: RevisionSpace,
   findings: Findings,
 ): void {
-  let spareDeletions = unplaced.filter((write) => writtenBy(write) === null).length;
+  let spareDeletions = unplaced.filter((write) => valueWritten(write) === null).length;
   let sparePuts = unplaced.length - spareDeletions;
   /** The last numbered version or deletion; `undefined` before the key first exists. */
   let last: KnownVersion | undefined;
@@ -26,8 +26,8 @@ export function checkVersionCount(
       const expected = (last?.version ?? 0) + puts.length;
       const deletions = version < expected ? 1 : 0;
       const missing = deletions === 0 ? version - expected : Math.max(0, version - puts.length);
-      const room = space.freeBetween(last?.revision ?? 0, revision);
-      if (missing > sparePuts || deletions > spareDeletions || missing + deletions > room) {
+      const freeRevisions = space.freeBetween(last?.revision ?? 0, revision);
+      if (missing > sparePuts || deletions > spareDeletions || missing + deletions > freeRevisions) {
         report(known, last, puts, findings);
       } else {
         sparePuts -= missing;

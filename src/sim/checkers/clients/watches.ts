@@ -6,7 +6,7 @@
 import { assertNever } from '../../../base/assert.js';
 import type { WatchPosition } from '../../../client/options.js';
 import type { OperationRecord, RecordSeen } from '../../history/history.js';
-import type { BatchSeen, EventSeen, WatchLife, WatchNote, WatchRecord } from '../../history/watches.js';
+import type { BatchSeen, EventSeen, WatchSession, WatchNote, WatchRecord } from '../../history/watches.js';
 import type { InvariantId, Violations } from '../violations.js';
 import { Timeline, type VersionFact } from './timeline.js';
 
@@ -21,7 +21,7 @@ export function checkWatches(
   for (const watch of watches) new WatchChecker(watch, operations, timeline).check(violations);
 }
 
-interface Wrong {
+interface Problem {
   readonly id: InvariantId;
   readonly message: string;
 }
@@ -31,7 +31,7 @@ interface OwnFact extends VersionFact {
   readonly sub: number;
 }
 
-const wrong = (message: string): Wrong => ({ id: 'watchEvents', message });
+const problem = (message: string): Problem => ({ id: 'watchEvents', message });
 
 class WatchChecker {
   private readonly watch: WatchRecord;
@@ -59,8 +59,8 @@ class WatchChecker {
   check(violations: Violations): void {
     const { name, prefix, lives } = this.watch;
     let read: number | undefined;
-    for (const [i, life] of lives.entries()) {
-      const found = this.begin(life, i === 0, read) ?? this.takeAll(life, (next) => (read = next));
+    for (const [i, session] of lives.entries()) {
+      const found = this.begin(session, i === 0, read) ?? this.takeAll(session, (next) => (read = next));
       if (found === undefined) continue;
       violations.add(found.id, name, `process ${i + 1} of the watch of ${prefix}*: ${found.message}`);
       return;
@@ -68,45 +68,45 @@ class WatchChecker {
   }
 
   /** `read` is the index that the previous process had read up to. */
-  private begin({ place }: WatchLife, isFirst: boolean, read: number | undefined): Wrong | undefined {
+  private begin({ place }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
     this.set = undefined;
-    this.next = place === undefined ? undefined : this.indexBehind(place);
+    this.next = place === undefined ? undefined : this.indexAfter(place);
     this.through = place === undefined ? 0 : place.revision - (place.sub === undefined ? 0 : 1);
     if (isFirst || read === undefined || this.next === read) return undefined;
-    return wrong(
+    return problem(
       `resumes after revision ${place?.revision}, position ${place?.sub}, but its next unread event is ${describe(this.own[read])}`,
     );
   }
 
   /** Checks one process's notes. `reads` receives the read position, which may be behind what has arrived. */
-  private takeAll(life: WatchLife, reads: (next: number | undefined) => void): Wrong | undefined {
+  private takeAll(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
     let batches = 0;
     reads(this.next);
-    for (const note of life.notes) {
-      const found = this.take(note, life);
+    for (const note of session.notes) {
+      const found = this.take(note, session);
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
       // A partly read resync counts for nothing, so the watch must resync again.
-      if (batches <= life.readCount) reads(this.set === undefined ? this.next : 0);
+      if (batches <= session.readCount) reads(this.set === undefined ? this.next : 0);
     }
     return undefined;
   }
 
-  private take(note: WatchNote, life: WatchLife): Wrong | undefined {
+  private take(note: WatchNote, session: WatchSession): Problem | undefined {
     switch (note.kind) {
       case 'began':
         // For other watches this note only repeats the requested start.
         return this.next === undefined && this.watch.from === 'now'
-          ? this.startAt(note.revision, life)
+          ? this.startAt(note.revision, session)
           : undefined;
       case 'mark':
-        return this.takeMark(note.revision);
+        return this.takeProgress(note.revision);
       case 'batch':
         return note.batch.kind === 'changes'
           ? this.takeChanges(note.batch)
-          : this.takeEntries(note.batch, note.compactedRevision, life);
+          : this.takeEntries(note.batch, note.compactedRevision, session);
       case 'refused':
-        return wrong(`rejected a message from a node: ${note.message}`);
+        return problem(`rejected a message from a node: ${note.message}`);
       case 'ended':
         return { id: 'unexpectedError', message: `ended with ${note.code}` };
       default:
@@ -114,19 +114,19 @@ class WatchChecker {
     }
   }
 
-  private startAt(revision: number, { openedUs }: WatchLife): Wrong | undefined {
+  private startAt(revision: number, { openedUs }: WatchSession): Problem | undefined {
     let newest = 0;
     for (const { returnedUs, result } of this.operations) {
       if (returnedUs === undefined || returnedUs > openedUs) continue;
       if (result !== undefined && result.kind !== 'failed') newest = Math.max(newest, result.revision);
     }
-    this.next = this.indexBehind({ revision });
+    this.next = this.indexAfter({ revision });
     this.through = revision;
     if (revision >= newest) return undefined;
-    return wrong(`starts after revision ${revision}, although ${newest} was known before it was opened`);
+    return problem(`starts after revision ${revision}, although ${newest} was known before it was opened`);
   }
 
-  private takeMark(revision: number): Wrong | undefined {
+  private takeProgress(revision: number): Problem | undefined {
     const missing = this.own[this.next ?? this.own.length];
     this.through = revision;
     if (missing === undefined || missing.revision > revision) return undefined;
@@ -134,12 +134,12 @@ class WatchChecker {
     return { id: 'watchMark', message };
   }
 
-  private takeChanges({ revision, events, more, isFirst }: BatchSeen): Wrong | undefined {
+  private takeChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
     // An interrupted resync is discarded.
     this.set = undefined;
-    if (this.next === undefined) return wrong(`received revision ${revision} before it started`);
+    if (this.next === undefined) return problem(`received revision ${revision} before it started`);
     if (isFirst === (this.own[this.next - 1]?.revision === revision)) {
-      return wrong(
+      return problem(
         `received a batch of revision ${revision} wrongly marked as ${isFirst ? 'its first part' : 'a continuation'}`,
       );
     }
@@ -151,35 +151,39 @@ class WatchChecker {
     this.through = more ? revision - 1 : revision;
     const next = this.own[this.next];
     if (more === (next?.revision === revision)) return undefined;
-    return wrong(
+    return problem(
       more
         ? `waits for more of revision ${revision}`
         : `treated revision ${revision} as complete without ${describe(next)}`,
     );
   }
 
-  private compare(event: EventSeen, revision: number, next: number): Wrong | undefined {
+  private compare(event: EventSeen, revision: number, next: number): Problem | undefined {
     const { key, entry, previous } = event;
     const expected = this.own[next];
-    const told = `revision ${event.revision}, key ${key}`;
+    const label = `revision ${event.revision}, key ${key}`;
     if (expected?.key !== key || expected.revision !== revision || event.revision !== revision) {
       const at = this.own.findIndex((fact) => fact.key === key && fact.revision === event.revision);
-      if (at < 0) return wrong(`received ${told}, which was never written`);
-      return wrong(
-        at < next ? `received ${told} twice` : `missed ${describe(expected)}: it received ${told}`,
+      if (at < 0) return problem(`received ${label}, which was never written`);
+      return problem(
+        at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`,
       );
     }
     if (!isSame(entry, expected.deleted ? undefined : expected)) {
-      return wrong(`received ${told} as ${shown(entry)}, not ${shown(expected)}`);
+      return problem(`received ${label} as ${shown(entry)}, not ${shown(expected)}`);
     }
     const before = this.watch.previous ? this.timeline.at(key, revision - 1) : undefined;
     if (isSame(previous, before)) return undefined;
-    return wrong(`received the previous value of ${told} as ${shown(previous)}, not ${shown(before)}`);
+    return problem(`received the previous value of ${label} as ${shown(previous)}, not ${shown(before)}`);
   }
 
-  private takeEntries(batch: BatchSeen, compactedRevision: number, life: WatchLife): Wrong | undefined {
+  private takeEntries(
+    batch: BatchSeen,
+    compactedRevision: number,
+    session: WatchSession,
+  ): Problem | undefined {
     const { revision, events, more, isFirst, reason } = batch;
-    const resync = (message: string): Wrong => ({ id: 'watchResync', message });
+    const resync = (message: string): Problem => ({ id: 'watchResync', message });
     if (isFirst) {
       this.set = { revision, records: [] };
       if (this.next !== undefined && (reason === 'current' || compactedRevision <= this.through)) {
@@ -194,17 +198,17 @@ class WatchChecker {
     const { records } = this.set;
     this.set = undefined;
     if (revision < this.through) return resync(`went back from revision ${this.through} to ${revision}`);
-    const late = this.next === undefined ? this.startAt(revision, life) : undefined;
-    this.next = this.indexBehind({ revision });
+    const late = this.next === undefined ? this.startAt(revision, session) : undefined;
+    this.next = this.indexAfter({ revision });
     this.through = revision;
-    return late ?? this.compareSet(records, revision, resync);
+    return late ?? this.compareResync(records, revision, resync);
   }
 
-  private compareSet(
+  private compareResync(
     records: readonly RecordSeen[],
     revision: number,
-    resync: (message: string) => Wrong,
-  ): Wrong | undefined {
+    resync: (message: string) => Problem,
+  ): Problem | undefined {
     const expected = this.timeline
       .range(this.watch.prefix, Infinity, revision)
       .filter(({ key }) => key.startsWith(this.watch.prefix));
@@ -217,7 +221,7 @@ class WatchChecker {
     return undefined;
   }
 
-  private indexBehind({ revision, sub = Infinity }: WatchPosition): number {
+  private indexAfter({ revision, sub = Infinity }: WatchPosition): number {
     const at = this.own.findIndex(
       (fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub),
     );

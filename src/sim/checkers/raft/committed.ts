@@ -38,9 +38,9 @@ export class CommittedChecker implements RaftChecker {
   /** The state hash after each entry, from the first node that applied it. */
   private readonly stateHashes = new Map<LogIndex, string>();
   /** For each rebuilt member that is still catching up, the commit index at the time of the rebuild. */
-  private readonly owed = new Map<NodeId, LogIndex>();
+  private readonly catchUpTargets = new Map<NodeId, LogIndex>();
   /** Nodes whose state was altered by an injected fault and has not been rebuilt yet. */
-  private readonly otherStates = new Set<NodeId>();
+  private readonly alteredNodes = new Set<NodeId>();
   /** What each node's Raft steps have committed since its last observation. */
   private readonly steps = new Map<NodeId, Steps>();
   /** The last index at which each node's current state machine was compared. */
@@ -66,12 +66,12 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /** Whether reports of differing state hashes are expected. Never reset, because they may arrive late. */
-  isStateOther = false;
+  hasAlteredState = false;
 
   /** Records that an injected fault altered the node's state. */
-  changeState(nodeId: NodeId): void {
-    this.otherStates.add(nodeId);
-    this.isStateOther = true;
+  markStateAltered(nodeId: NodeId): void {
+    this.alteredNodes.add(nodeId);
+    this.hasAlteredState = true;
   }
 
   /** Records the initial state of a new replica. */
@@ -91,16 +91,16 @@ export class CommittedChecker implements RaftChecker {
 
   /** Records that the node's disk was rolled back without its knowledge. */
   forget(nodeId: NodeId): void {
-    this.owed.delete(nodeId);
+    this.catchUpTargets.delete(nodeId);
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
     this.lastSeen.set(now.nodeId, now);
     if (before === undefined && isRebuilt(now, earlier)) {
-      this.owed.set(now.nodeId, this.lastIndex);
-      this.otherStates.delete(now.nodeId);
+      this.catchUpTargets.set(now.nodeId, this.lastIndex);
+      this.alteredNodes.delete(now.nodeId);
     }
-    if (!now.isCatchingUp && this.owed.size > 0) this.checkCaughtUp(now);
+    if (!now.isCatchingUp && this.catchUpTargets.size > 0) this.checkCaughtUp(now);
     this.checkCommitRule(now, before);
     const seenThrough = Math.min(before?.commitIndex ?? 0, now.commitIndex);
     // "All entries that the snapshot covers are committed" (§5.1): a log begins after a committed entry.
@@ -120,11 +120,11 @@ export class CommittedChecker implements RaftChecker {
    * only when all of those entries are durable on its disk.
    */
   private checkCaughtUp({ nodeId, durableIndex }: Observation): void {
-    const owed = this.owed.get(nodeId);
-    if (owed === undefined) return;
-    this.owed.delete(nodeId);
-    if (durableIndex >= owed) return;
-    const message = `votes again with entries up to ${durableIndex}, but entries up to ${owed} were committed when it was rebuilt`;
+    const catchUpTargets = this.catchUpTargets.get(nodeId);
+    if (catchUpTargets === undefined) return;
+    this.catchUpTargets.delete(nodeId);
+    if (durableIndex >= catchUpTargets) return;
+    const message = `votes again with entries up to ${durableIndex}, but entries up to ${catchUpTargets} were committed when it was rebuilt`;
     this.violations.add('durableAcknowledgement', nodeId, message);
   }
 
@@ -192,7 +192,7 @@ export class CommittedChecker implements RaftChecker {
 
   private checkApplied(now: Observation, before: Observation | undefined): void {
     const { stateMachine } = now;
-    if (stateMachine === undefined || this.otherStates.has(now.nodeId)) return;
+    if (stateMachine === undefined || this.alteredNodes.has(now.nodeId)) return;
     const last = stateMachine.appliedIndex;
     const first = before?.stateMachine === stateMachine ? (this.checkedThrough.get(now.nodeId) ?? 0) + 1 : 1;
     for (let index = Math.max(first, last - 1_000, 1); index <= last; index++) {

@@ -5,7 +5,7 @@
 import { describeOperation, type OperationRecord } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import { evidenceByKey, isOwnRevision, type KeyEvidence, writtenBy } from '../clients/known-versions.js';
+import { evidenceByKey, isOwnRevision, type KeyEvidence, valueWritten } from '../clients/known-versions.js';
 import type { Timeline } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 
@@ -66,7 +66,7 @@ export function checkDurability(
 
 function checkFinal({ operations }: KeyEvidence, final: FinalState, findings: Findings): void {
   const writes = operations.filter(mayHaveChanged);
-  const finalWrites = writes.filter((write) => writtenBy(write) === final.value);
+  const finalWrites = writes.filter((write) => valueWritten(write) === final.value);
   for (const write of writes) {
     if (write.out.st !== 'ok') continue;
     const reason = lossOf(write, finalWrites, final);
@@ -99,10 +99,10 @@ function lossOf(
   if (own !== undefined && final.rev > 0) {
     if (final.rev < own) return `in the end ${found}`;
     const { ver } = write.out;
-    const isOther = final.value !== writtenBy(write) || (ver !== undefined && ver !== final.version);
+    const isOther = final.value !== valueWritten(write) || (ver !== undefined && ver !== final.version);
     if (final.rev === own && isOther) return `in the end ${found}, version ${final.version}`;
   }
-  if (final.value === writtenBy(write)) return undefined;
+  if (final.value === valueWritten(write)) return undefined;
   const isExplained = finalWrites.some((other) => canFollow(other, write));
   return isExplained ? undefined : `in the end ${found}, and no later write explains that`;
 }

@@ -10,7 +10,7 @@ import type { LogEntry, LogIndex, Term } from '../../../raft/types.js';
 import type { RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface Unit {
+interface WalWrite {
   readonly sequence: number;
   readonly truncateSuffix: LogIndex | undefined;
   readonly entries: readonly LogEntry[];
@@ -22,7 +22,7 @@ interface DiskLog {
   readonly baseIndex: LogIndex;
   readonly terms: Term[];
   /** The WAL writes in flight, oldest first. */
-  readonly underWay: Unit[];
+  readonly inFlight: WalWrite[];
 }
 
 export class DurableLogChecker {
@@ -38,17 +38,17 @@ export class DurableLogChecker {
     const { baseIndex, lastIndex } = raft;
     const terms: Term[] = [];
     for (let index = baseIndex; index <= lastIndex; index++) terms.push(raft.termAt(index) ?? 0);
-    this.disks.set(nodeId, { raft, baseIndex, terms, underWay: [] });
+    this.disks.set(nodeId, { raft, baseIndex, terms, inFlight: [] });
   }
 
   stepped(nodeId: NodeId, input: Input, output: Output): void {
     const disk = this.disks.get(nodeId);
     if (disk === undefined) return;
     const { persist, truncateSuffix, entries } = output;
-    if (persist !== undefined) disk.underWay.push({ sequence: persist.sequence, truncateSuffix, entries });
+    if (persist !== undefined) disk.inFlight.push({ sequence: persist.sequence, truncateSuffix, entries });
     if (input.kind !== 'persisted') return;
-    while ((disk.underWay[0]?.sequence ?? Infinity) <= input.sequence) {
-      complete(disk, defined(disk.underWay.shift(), 'WAL write in flight'));
+    while ((disk.inFlight[0]?.sequence ?? Infinity) <= input.sequence) {
+      complete(disk, defined(disk.inFlight.shift(), 'WAL write in flight'));
     }
     const { durableIndex } = disk.raft;
     if (durableIndex <= disk.baseIndex) return;
@@ -61,7 +61,7 @@ export class DurableLogChecker {
   }
 }
 
-function complete({ terms, baseIndex }: DiskLog, { truncateSuffix, entries }: Unit): void {
+function complete({ terms, baseIndex }: DiskLog, { truncateSuffix, entries }: WalWrite): void {
   if (truncateSuffix !== undefined) terms.length = Math.min(terms.length, truncateSuffix - baseIndex);
   for (const { index, term } of entries) terms[index - baseIndex] = term;
 }

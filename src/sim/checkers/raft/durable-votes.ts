@@ -1,5 +1,5 @@
 // Checks that a vote is durable before it is sent: "Updated on stable storage before responding to RPCs"
-// (Figure 2). A hard state counts as unsaved until Raft receives the matching `persisted` input. promises.ts
+// (Figure 2). A hard state counts as unsaved until Raft receives the matching `persisted` input. durable-acks.ts
 // checks at the next restart that the disk really has it.
 
 import type { NodeId } from '../../../base/env.js';

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../base/env.js';
 import type { Violations } from '../violations.js';
 import type { Observation, RaftChecker } from './node-view.js';
 
-interface Known {
+interface SupportedLevels {
   /** The highest level supported by the current process, and by any process that ran on the node. */
   readonly formatLevelMax: number;
   readonly newestLevelMax: number;
@@ -14,7 +14,7 @@ interface Known {
 
 export class FormatLevelChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly software = new Map<NodeId, Known>();
+  private readonly software = new Map<NodeId, SupportedLevels>();
   /** The highest level of any state or entry so far. */
   private highest = 0;
 
@@ -40,14 +40,14 @@ export class FormatLevelChecker implements RaftChecker {
     this.checkState(now, known, before ?? earlier);
   }
 
-  private checkEntries(now: Observation, known: Known): void {
+  private checkEntries(now: Observation, known: SupportedLevels): void {
     const { nodeId, raft, appendedFrom, lastIndex } = now;
     for (let index = appendedFrom; index <= lastIndex; index++) {
       const entry = raft.entry(index);
       // A command batch's first byte is its level. Entries no longer in memory were checked when appended.
       if (entry?.kind !== 'command') continue;
       const level = entry.payload[0] ?? 0;
-      this.meets(now, level);
+      this.checkNewLevel(now, level);
       if (level <= known.formatLevelMax) continue;
       this.violations.add(
         'formatLevel',
@@ -57,11 +57,11 @@ export class FormatLevelChecker implements RaftChecker {
     }
   }
 
-  private checkState(now: Observation, known: Known, previous: Observation | undefined): void {
+  private checkState(now: Observation, known: SupportedLevels, previous: Observation | undefined): void {
     const { nodeId, stateMachine } = now;
     if (stateMachine === undefined) return;
     const level = stateMachine.formatLevel;
-    this.meets(now, level);
+    this.checkNewLevel(now, level);
     if (level > known.formatLevelMax) {
       const message = `has a state of format level ${level}; its software supports up to ${known.formatLevelMax}`;
       this.violations.add('formatLevel', nodeId, message);
@@ -75,7 +75,7 @@ export class FormatLevelChecker implements RaftChecker {
   }
 
   /** When a level first appears, every voter must already have run software that supports it. */
-  private meets({ nodeId, raft }: Observation, level: number): void {
+  private checkNewLevel({ nodeId, raft }: Observation, level: number): void {
     if (level <= this.highest) return;
     this.highest = level;
     for (const member of raft.configuration.voters) {

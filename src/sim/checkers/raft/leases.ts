@@ -15,7 +15,7 @@ export class LeaseChecker {
   private readonly violations: Violations;
   private readonly members: () => readonly Member[];
   /** The number of lease reads that each node had served at the last check. */
-  private readonly answered = new Map<NodeId, number>();
+  private readonly servedReads = new Map<NodeId, number>();
 
   constructor(violations: Violations, members: () => readonly Member[]) {
     this.violations = violations;
@@ -23,10 +23,10 @@ export class LeaseChecker {
   }
 
   /** Call after each event of the node. Returns whether it served a lease read in that event. */
-  look({ name, raft }: Member, leaseReads: number): boolean {
-    const before = this.answered.get(name) ?? 0;
+  observe({ name, raft }: Member, leaseReads: number): boolean {
+    const before = this.servedReads.get(name) ?? 0;
     if (leaseReads === before) return false;
-    this.answered.set(name, leaseReads);
+    this.servedReads.set(name, leaseReads);
     // The counter resets with a new process or replica.
     if (leaseReads === 0) return false;
     const term = raft?.currentTerm ?? 0;

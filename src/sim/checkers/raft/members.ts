@@ -25,13 +25,13 @@ export class MembersChecker implements RaftChecker {
   private committedThrough: LogIndex = 0;
   /** The latest committed membership; `undefined` if it has not changed since bootstrap. */
   newest: ClusterMembers | undefined;
-  private readonly folders = new Map<NodeId, string>();
+  private readonly instanceIds = new Map<NodeId, string>();
   private readonly tokens = new Map<string, NodeId>();
   /** The index of the entry that added each node. */
   private readonly joined = new Map<NodeId, LogIndex>();
   /** Each node's durable index. */
   private readonly durable = new Map<NodeId, LogIndex>();
-  private readonly asked = new Set<NodeId>();
+  private readonly promotionsRequested = new Set<NodeId>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -43,8 +43,8 @@ export class MembersChecker implements RaftChecker {
   }
 
   /** Records that an operator asked to promote the node immediately. */
-  letVote(nodeId: NodeId): void {
-    this.asked.add(nodeId);
+  allowPromotion(nodeId: NodeId): void {
+    this.promotionsRequested.add(nodeId);
   }
 
   observe(now: Observation): void {
@@ -54,7 +54,7 @@ export class MembersChecker implements RaftChecker {
       if (entry?.kind !== 'configuration') continue;
       this.appended.set(nameOf(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
-      this.checkNewcomers(now.nodeId, index, decodeMembers(entry.payload));
+      this.checkPromotions(now.nodeId, index, decodeMembers(entry.payload));
       // Otherwise two leaders could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
         this.add(
@@ -67,11 +67,15 @@ export class MembersChecker implements RaftChecker {
     this.checkApplied(now);
   }
 
-  private checkNewcomers(leader: NodeId, index: LogIndex, { members }: ClusterMembers): void {
+  private checkPromotions(leader: NodeId, index: LogIndex, { members }: ClusterMembers): void {
     for (const { nodeId, role } of members) {
       const joined = this.joined.get(nodeId);
       if (joined === undefined) this.joined.set(nodeId, index);
-      else if (role === 'joining' && !this.asked.has(nodeId) && (this.durable.get(nodeId) ?? 0) < joined) {
+      else if (
+        role === 'joining' &&
+        !this.promotionsRequested.has(nodeId) &&
+        (this.durable.get(nodeId) ?? 0) < joined
+      ) {
         this.add(
           leader,
           `promotes ${nodeId}, which has entries only up to ${this.durable.get(nodeId) ?? 0} but joined at entry ${joined}`,
@@ -101,7 +105,7 @@ export class MembersChecker implements RaftChecker {
     const payload = this.appended.get(nameOf(index, log.termAt(index) ?? 0));
     if (payload === undefined) return;
     const next = decodeMembers(payload);
-    if (this.newest !== undefined && !follows(this.newest, next)) {
+    if (this.newest !== undefined && !isLegalSuccessor(this.newest, next)) {
       this.add(nodeId, `entry ${index} changes the voters without a valid joint configuration`);
     }
     this.checkIdentities(nodeId, next);
@@ -111,8 +115,8 @@ export class MembersChecker implements RaftChecker {
 
   private checkIdentities(where: NodeId, { members, usedTokens }: ClusterMembers): void {
     for (const { nodeId, instanceId } of members) {
-      const known = this.folders.get(nodeId);
-      if (known === undefined) this.folders.set(nodeId, instanceId);
+      const known = this.instanceIds.get(nodeId);
+      if (known === undefined) this.instanceIds.set(nodeId, instanceId);
       else if (known !== instanceId) {
         this.violations.add('identity', where, `the id ${nodeId} is used by a second node`);
       }
@@ -156,7 +160,7 @@ function nameOf(index: LogIndex, term: Term): string {
 }
 
 /** Whether `next` is a legal successor: voters are added or removed only through a joint configuration. */
-function follows(before: ClusterMembers, next: ClusterMembers): boolean {
+function isLegalSuccessor(before: ClusterMembers, next: ClusterMembers): boolean {
   const deciding = idsOf(before, 'voter', 'joining');
   const isJoint = idsOf(before, 'joining', 'leaving') !== '';
   // The entry that leaves a joint configuration must not start another change.

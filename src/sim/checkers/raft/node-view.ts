@@ -106,14 +106,14 @@ export function isRebuilt(now: Observation, earlier: Observation | undefined): b
 }
 
 /**
- * Whether the nodes that satisfy `isSo` form a majority of every voter set. This does not reuse Raft's quorum
+ * Whether the nodes that satisfy `predicate` form a majority of every voter set. This does not reuse Raft's quorum
  * code, which is under test.
  */
 export function isMajority(
   { voters, outgoingVoters = voters }: Configuration,
-  isSo: (nodeId: NodeId) => boolean,
+  predicate: (nodeId: NodeId) => boolean,
 ): boolean {
-  return [voters, outgoingVoters].every((all) => 2 * all.filter(isSo).length > all.length);
+  return [voters, outgoingVoters].every((all) => 2 * all.filter(predicate).length > all.length);
 }
 
 export class LogMirror {

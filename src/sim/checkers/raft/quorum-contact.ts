@@ -65,7 +65,7 @@ export class QuorumContactChecker {
     for (const voter of votersOf(raft)) {
       if (!known.heardMs.has(voter)) known.heardMs.set(voter, input.now);
     }
-    if (input.kind === 'message' && isOfFollower(input.message, known.term)) {
+    if (input.kind === 'message' && isFromFollower(input.message, known.term)) {
       known.heardMs.set(input.message.from, input.now);
     }
     // Time past the deadline is caused by an overloaded event loop, so it does not count. That also holds if
@@ -98,7 +98,7 @@ function votersOf({ configuration: { voters, outgoingVoters = [] } }: RaftView):
 }
 
 /** Only follower messages count as quorum contact; vote requests do not. */
-function isOfFollower({ kind, term }: Message, leaderTerm: Term): boolean {
+function isFromFollower({ kind, term }: Message, leaderTerm: Term): boolean {
   if (term !== leaderTerm) return false;
   return kind === 'appendEntriesResult' || kind === 'heartbeatResult' || kind === 'readIndex';
 }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
 import type { Message } from '../../../raft/messages.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
-import { BoundsChecker, type InFlightLimits } from '../clients/bounds.js';
+import { BoundsChecker, type InFlightLimits } from '../clients/in-flight-limits.js';
 import { CommittedChecker } from './committed.js';
 import { DurableLogChecker } from './durable-log.js';
 import { DurableVoteChecker } from './durable-votes.js';
@@ -21,7 +21,7 @@ import {
   type RaftView,
   type StateMachineView,
 } from './node-view.js';
-import { PromiseChecker } from './promises.js';
+import { DurableAckChecker } from './durable-acks.js';
 import { QuorumContactChecker } from './quorum-contact.js';
 import { ReadIndexChecker } from './read-index.js';
 import type { Violations } from '../violations.js';
@@ -49,7 +49,7 @@ export class RaftCheckers {
   readonly committed: CommittedChecker;
   readonly formatLevels: FormatLevelChecker;
   readonly members: MembersChecker;
-  private readonly promises: PromiseChecker;
+  private readonly durableAcks: DurableAckChecker;
   private readonly durableVotes: DurableVoteChecker;
   private readonly durableLogs: DurableLogChecker;
   private readonly voteCounts: VoteCountChecker;
@@ -65,8 +65,10 @@ export class RaftCheckers {
     this.voteCounts = new VoteCountChecker(violations);
     this.elections = new ElectionChecker(violations);
     this.logs = new LogChecker(violations);
-    this.promises = new PromiseChecker(violations);
-    this.committed = new CommittedChecker(violations, (nodeId) => this.promises.acknowledgedIndexOf(nodeId));
+    this.durableAcks = new DurableAckChecker(violations);
+    this.committed = new CommittedChecker(violations, (nodeId) =>
+      this.durableAcks.acknowledgedIndexOf(nodeId),
+    );
     this.formatLevels = new FormatLevelChecker(violations);
     this.members = new MembersChecker(violations);
     this.quorumContacts = new QuorumContactChecker(violations, limits.electionTimeoutMsMax);
@@ -77,7 +79,7 @@ export class RaftCheckers {
       this.voteCounts,
       this.logs,
       this.committed,
-      this.promises,
+      this.durableAcks,
       this.formatLevels,
       this.members,
       new BoundsChecker(violations, limits.inFlight),
@@ -141,7 +143,7 @@ export class RaftCheckers {
    */
   sent(message: Message, isCutShort = false): void {
     const node = this.watched.get(message.from)?.last;
-    if (node !== undefined) this.promises.sent(message, node, isCutShort);
+    if (node !== undefined) this.durableAcks.sent(message, node, isCutShort);
     if (!isCutShort) this.durableVotes.sent(message);
   }
 
@@ -175,7 +177,7 @@ export class RaftCheckers {
    */
   forget(nodeId: NodeId): void {
     this.watched.delete(nodeId);
-    this.promises.forget(nodeId);
+    this.durableAcks.forget(nodeId);
     this.committed.forget(nodeId);
   }
 

@@ -15,7 +15,7 @@ export class ReadIndexChecker {
    * For each pending read, by node and request id, the global commit index when it was requested. Bounded by
    * `readsMax`.
    */
-  private readonly asked = new Map<NodeId, Map<number, LogIndex>>();
+  private readonly pending = new Map<NodeId, Map<number, LogIndex>>();
 
   /** `committedIndex`: the last index that any node ever showed as committed. */
   constructor(violations: Violations, committedIndex: () => LogIndex) {
@@ -24,20 +24,20 @@ export class ReadIndexChecker {
   }
 
   replicaStarted(nodeId: NodeId): void {
-    this.asked.set(nodeId, new Map());
+    this.pending.set(nodeId, new Map());
   }
 
   stepped(nodeId: NodeId, input: Input, output: Output): void {
-    const asked = this.asked.get(nodeId);
-    if (asked === undefined) return;
-    if (input.kind === 'readIndex') asked.set(input.requestId, this.committedIndex());
+    const pending = this.pending.get(nodeId);
+    if (pending === undefined) return;
+    if (input.kind === 'readIndex') pending.set(input.requestId, this.committedIndex());
     for (const { requestId, readIndex } of output.reads) {
-      const committed = asked.get(requestId);
-      asked.delete(requestId);
+      const committed = pending.get(requestId);
+      pending.delete(requestId);
       if (committed === undefined || readIndex >= committed) continue;
       const message = `a read got read index ${readIndex}, but entry ${committed} was committed before it was requested`;
       this.violations.add('readIndex', nodeId, message);
     }
-    for (const requestId of output.readsFailed) asked.delete(requestId);
+    for (const requestId of output.readsFailed) pending.delete(requestId);
   }
 }

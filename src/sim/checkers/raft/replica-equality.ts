@@ -8,14 +8,14 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { recordKindOf } from '../../../kv/record-kinds.js';
-import { milestonesInReach, unknownMilestones } from '../../../kv/records/milestones.js';
+import { clearCompactedLinks, unknownMilestones } from '../../../kv/records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
   encodeLive,
   encodeTombstone,
   liveKey,
-  placeOf,
+  positionOf,
   tombstoneKey,
   type Version,
 } from '../../../kv/records/schema.js';
@@ -24,7 +24,7 @@ import type { StoreRecord } from '../../../kv/store.js';
 import { hashTableRecord } from '../../../kv/tables/table.js';
 import { decodeVersion, newestOf } from '../../../kv/records/version-record.js';
 import type { Violations } from '../violations.js';
-import { keptRecords } from './kept-records.js';
+import { retainedRecords } from './retained-records.js';
 
 export interface Replica {
   readonly name: string;
@@ -39,7 +39,7 @@ export interface Replica {
 export function checkReplicas(replicas: readonly Replica[], violations: Violations): void {
   const firstAt = new Map<number, Replica>();
   for (const { name, records } of replicas) {
-    const replica = { name, records: readableOf(records) };
+    const replica = { name, records: comparableRecords(records) };
     const problem = problemOf(replica);
     if (problem !== undefined) violations.add('replicaEquality', replica.name, problem);
     const index = appliedIndexOf(replica);
@@ -48,17 +48,17 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
       firstAt.set(index, replica);
       continue;
     }
-    const place = firstDifference(first.records, replica.records);
-    if (place === undefined) continue;
-    const message = `at index ${index} it differs from ${first.name} in record ${JSON.stringify(place)}`;
+    const position = firstDifference(first.records, replica.records);
+    if (position === undefined) continue;
+    const message = `at index ${index} it differs from ${first.name} in record ${JSON.stringify(position)}`;
     violations.add('replicaEquality', replica.name, message);
   }
 }
 
 /** The records to compare. Falls back to all records if decoding fails, which `problemOf` reports. */
-function readableOf(records: readonly StoreRecord[]): readonly StoreRecord[] {
+function comparableRecords(records: readonly StoreRecord[]): readonly StoreRecord[] {
   try {
-    return keptRecords(records);
+    return retainedRecords(records);
   } catch {
     return records;
   }
@@ -86,14 +86,14 @@ function firstDifference(a: readonly StoreRecord[], b: readonly StoreRecord[]): 
 
 function problemOf({ records }: Replica): string | undefined {
   try {
-    return contradictionOf(records);
+    return findInconsistency(records);
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
 }
 
 /** Describes the first inconsistency among the records. Throws for a malformed record. */
-function contradictionOf(records: readonly StoreRecord[]): string | undefined {
+function findInconsistency(records: readonly StoreRecord[]): string | undefined {
   const newest = new Map<ByteString, Version>();
   const byKey = new Map<ByteString, Uint8Array>();
   const tables = new ContentHash();
@@ -108,21 +108,21 @@ function contradictionOf(records: readonly StoreRecord[]): string | undefined {
     if (kind === undefined) return `the record ${JSON.stringify(key)} has an unknown kind`;
     if (kind.inSnapshot === 'follows') heads++;
     if (kind.inSnapshot === 'table') tables.add(...hashTableRecord(key, value));
-    const place = placeOf(key);
-    if (place === undefined) continue;
-    const version = decodeVersion(value, undefined, place.revision, place.sub);
+    const position = positionOf(key);
+    if (position === undefined) continue;
+    const version = decodeVersion(value, undefined, position.revision, position.sub);
     const before = newest.get(version.key);
     // The previous version may have been collected if both are compacted, or if it was a deletion.
     const isCreation = version.createRevision === version.modRevision;
-    const mayMiss = place.revision <= compacted || (isCreation && version.previousRevision <= compacted);
+    const mayMiss = position.revision <= compacted || (isCreation && version.previousRevision <= compacted);
     const isNext = version.previousRevision === (before?.modRevision ?? 0);
     if (!isNext && !(before === undefined && mayMiss)) {
-      return `revision ${place.revision} of a key follows ${version.previousRevision}, which is not its previous version`;
+      return `revision ${position.revision} of a key follows ${version.previousRevision}, which is not its previous version`;
     }
     const milestones = before?.milestones ?? unknownMilestones(version.historyLength - 1);
     const head = newestOf(version, milestones);
-    newest.set(version.key, { ...head, milestones: milestonesInReach(head.milestones, compacted) });
-    lastRevision = Math.max(lastRevision, place.revision);
+    newest.set(version.key, { ...head, milestones: clearCompactedLinks(head.milestones, compacted) });
+    lastRevision = Math.max(lastRevision, position.revision);
   }
   if (applied === undefined) return records.length === 0 ? undefined : 'it has records but no applied index';
   if (applied.revision !== lastRevision) {

@@ -106,10 +106,10 @@ class Search {
     for (;;) {
       const isNew = this.arrive();
       if (this.next[0] === 0) return { kind: this.repeats > 0 ? 'repeats' : 'linearizable' };
-      if (!isNew) this.retreat();
+      if (!isNew) this.backtrack();
       while (!this.advance()) {
         if (this.frames.length === 1) return { kind: 'violation', until: this.stuckUntil() };
-        this.retreat();
+        this.backtrack();
       }
       const reason = this.budget.exhausted;
       if (reason !== undefined) return { kind: 'undecided', reason };
@@ -176,8 +176,8 @@ class Search {
   /** The search was blocked either by the next return, or by a later read of the current value. */
   private stuckUntil(): number {
     if (this.furthestValue === absent) return this.furthestReturn;
-    const finders = this.register.definite.filter(({ needs }) => needs === this.furthestValue);
-    return finders.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
+    const readers = this.register.definite.filter(({ needs }) => needs === this.furthestValue);
+    return readers.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
   }
 
   /** Takes the top frame's next choice and pushes a new frame. Returns false if no choice is left. */
@@ -284,7 +284,7 @@ class Search {
   }
 
   /** Undoes the top frame. */
-  private retreat(): void {
+  private backtrack(): void {
     const { trailLength, optionalClass } = this.topFrame();
     while (this.trail.length > trailLength) this.putBack(this.trail.pop() ?? 0);
     if (optionalClass >= 0) this.countOptional(optionalClass, -1);

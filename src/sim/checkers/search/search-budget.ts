@@ -20,14 +20,14 @@ const stepsMaxDefault = 200_000_000;
 const configurationsMaxDefault = 1_000_000;
 const bytesPerConfiguration = 100;
 /** Steps between two clock reads. */
-const stepsPerLook = 65_536;
+const stepsPerClockCheck = 65_536;
 
 export class SearchBudget {
   private readonly limits: SearchLimits;
   private readonly deadlineMs: number;
   private stepsLeft: number;
   private configurationsLeft: number;
-  private nextLook: number;
+  private nextClockCheck: number;
   private isLate = false;
 
   constructor(limits: SearchLimits = {}) {
@@ -35,7 +35,7 @@ export class SearchBudget {
     this.stepsLeft = limits.stepsMax ?? stepsMaxDefault;
     this.configurationsLeft = limits.configurationsMax ?? configurationsMaxDefault;
     this.deadlineMs = (limits.nowMs?.() ?? 0) + (limits.budgetMs ?? Infinity);
-    this.nextLook = this.stepsLeft - stepsPerLook;
+    this.nextClockCheck = this.stepsLeft - stepsPerClockCheck;
   }
 
   /** The reason to give up; `undefined` while budget remains. */
@@ -44,8 +44,8 @@ export class SearchBudget {
     if (this.configurationsLeft <= 0) {
       return `gave up after ${this.limits.configurationsMax ?? configurationsMaxDefault} configurations`;
     }
-    if (this.stepsLeft < this.nextLook) {
-      this.nextLook = this.stepsLeft - stepsPerLook;
+    if (this.stepsLeft < this.nextClockCheck) {
+      this.nextClockCheck = this.stepsLeft - stepsPerClockCheck;
       this.isLate ||= (this.limits.nowMs?.() ?? 0) > this.deadlineMs;
     }
     return this.isLate ? `gave up after ${this.limits.budgetMs} ms` : undefined;

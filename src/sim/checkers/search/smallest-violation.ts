@@ -81,9 +81,9 @@ class Reduction {
   private shorten(until: number): void {
     const all = this.kept;
     const later = all.findIndex((side) => (this.operations[side >>> 1]?.call ?? 0) > until);
-    const place = later < 0 ? all.length : later;
+    const index = later < 0 ? all.length : later;
     for (let length = 16; length < all.length; length *= 4) {
-      const around = all.slice(Math.max(0, place - length), place + length);
+      const around = all.slice(Math.max(0, index - length), index + length);
       if (this.tryPart(this.withoutOldNeeds(around))) return;
     }
   }
@@ -93,7 +93,7 @@ class Reduction {
    * value.
    */
   private withoutOldNeeds(part: readonly Side[]): Side[] {
-    const covers = new Covers(this.operations, part);
+    const covers = new DefiniteWrites(this.operations, part);
     return part.filter((side) => {
       if (side % 2 === 1) return true;
       return covers.latestCallBefore(this.operations[side >>> 1]?.call ?? 0) > -Infinity;
@@ -116,10 +116,10 @@ class Reduction {
   /** Adds every write that one of the subset's reads may have observed. */
   private close(part: readonly Side[]): Side[] {
     const closed = new Set(part);
-    const covers = new Covers(this.operations, part);
+    const covers = new DefiniteWrites(this.operations, part);
     const lastReturns = new Map<number, number>();
-    const keepWrite = (place: number): void => {
-      closed.add(2 * place + 1);
+    const keepWrite = (index: number): void => {
+      closed.add(2 * index + 1);
     };
     for (const side of part) {
       const found = side % 2 === 0 ? this.operations[side >>> 1] : undefined;
@@ -136,35 +136,35 @@ class Reduction {
 /** All writes of one value, sorted by call time. */
 class Writers {
   /** The indexes of optional writes, which may take effect at any time. */
-  private readonly openPlaces: number[] = [];
+  private readonly openIndexes: number[] = [];
   private readonly open: RegisterOperation[] = [];
   /** The indexes of definite writes. */
-  private readonly places: number[] = [];
+  private readonly indexes: number[] = [];
   private readonly operations: RegisterOperation[] = [];
   /** The running maximum of the return times in `operations`. */
   private readonly latestReturns: number[] = [];
 
-  add(place: number, operation: RegisterOperation): void {
+  add(index: number, operation: RegisterOperation): void {
     if (operation.isOptional) {
-      this.openPlaces.push(place);
+      this.openIndexes.push(index);
       this.open.push(operation);
       return;
     }
     this.latestReturns.push(Math.max(this.latestReturns.at(-1) ?? -Infinity, operation.ret));
-    this.places.push(place);
+    this.indexes.push(index);
     this.operations.push(operation);
   }
 
   /** Visits the optional writes called at or before `end`. */
-  openUntil(end: number, see: (place: number) => void): void {
-    for (let i = countUpTo(this.open, end) - 1; i >= 0; i--) see(this.openPlaces[i] ?? 0);
+  openUntil(end: number, visit: (index: number) => void): void {
+    for (let i = countUpTo(this.open, end) - 1; i >= 0; i--) visit(this.openIndexes[i] ?? 0);
   }
 
   /** Visits the definite writes called at or before `end` that did not return before `start`. */
-  within(start: number, end: number, see: (place: number) => void): void {
+  within(start: number, end: number, visit: (index: number) => void): void {
     let i = countUpTo(this.operations, end) - 1;
     for (; i >= 0 && (this.latestReturns[i] ?? 0) >= start; i--) {
-      if ((this.operations[i]?.ret ?? 0) >= start) see(this.places[i] ?? 0);
+      if ((this.operations[i]?.ret ?? 0) >= start) visit(this.indexes[i] ?? 0);
     }
   }
 }
@@ -182,7 +182,7 @@ function countUpTo(operations: readonly RegisterOperation[], end: number): numbe
 }
 
 /** Indexes the subset's definite writes by return time. */
-class Covers {
+class DefiniteWrites {
   private readonly returns: number[] = [];
   /** The running maximum of the call times, in the order of `returns`. */
   private readonly calls: number[] = [];

@@ -3,12 +3,12 @@
 // that may have happened, and no two increments may produce the same value.
 
 import type { HistoryOperation } from '../../history/file.js';
-import { checkRealTimeOrder, type Placed } from '../clients/real-time.js';
+import { checkRealTimeOrder, type TimedOperation } from '../clients/real-time.js';
 import type { Findings } from '../findings.js';
 import { quote } from './evidence.js';
 
 /** A response that reports a counter's value. */
-interface Told {
+interface Reading {
   readonly operation: HistoryOperation;
   /** The value before the transaction. */
   readonly before: number;
@@ -22,13 +22,13 @@ interface CounterEvidence {
   readonly calls: number[];
   /** The return time of each acknowledged increment. */
   readonly returns: number[];
-  readonly told: Told[];
+  readonly readings: Reading[];
 }
 
 /** Checks the steps `increment` and `number`. */
 export function checkCounters(operations: readonly HistoryOperation[], findings: Findings): void {
-  for (const { key, calls, returns, told } of evidenceOf(operations)) {
-    for (const { operation, before, own } of told) {
+  for (const { key, calls, returns, readings } of evidenceOf(operations)) {
+    for (const { operation, before, own } of readings) {
       const least = countBelow(returns, operation.call);
       // Times are integers, and an increment called at the return time may have come first.
       const most = countBelow(calls, (operation.ret ?? Infinity) + 1) - own;
@@ -39,10 +39,10 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
         findings.add('appliedTwice', `${name}, but at most ${most} other increments had started`, operation);
       }
     }
-    checkOnce(key, told, findings);
-    checkRealTimeOrder(told.map(placedOf), (behind, returnedBefore) => {
+    checkOnce(key, readings, findings);
+    checkRealTimeOrder(readings.map(toTimed), (stale, returnedBefore) => {
       const reason = `the counter ${quote(key)} was already higher before it was called:`;
-      findings.add('realTimeOrder', reason, behind, returnedBefore);
+      findings.add('realTimeOrder', reason, stale, returnedBefore);
     });
   }
 }
@@ -56,7 +56,7 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
     for (const step of operation.steps ?? []) {
       if (step.op !== 'increment' && step.op !== 'number') continue;
       const { k: key } = step;
-      const counter = counters.get(key) ?? { key, calls: [], returns: [], told: [] };
+      const counter = counters.get(key) ?? { key, calls: [], returns: [], readings: [] };
       counters.set(key, counter);
       const incremented = own.get(key) ?? 0;
       if (step.op === 'increment') {
@@ -68,7 +68,7 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
       }
     }
     for (const [key, before] of befores) {
-      counters.get(key)?.told.push({ operation, before, own: own.get(key) ?? 0 });
+      counters.get(key)?.readings.push({ operation, before, own: own.get(key) ?? 0 });
     }
   }
   for (const { calls, returns } of counters.values())
@@ -77,19 +77,19 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
 }
 
 /** Checks that at most one increment produced each value. */
-function checkOnce(key: string, told: readonly Told[], findings: Findings): void {
-  const makers = new Map<number, HistoryOperation>();
-  for (const { operation, before, own } of told) {
+function checkOnce(key: string, readings: readonly Reading[], findings: Findings): void {
+  const producers = new Map<number, HistoryOperation>();
+  for (const { operation, before, own } of readings) {
     for (let number = before + 1; number <= before + own; number++) {
-      const other = makers.get(number);
+      const other = producers.get(number);
       const reason = `another transaction also incremented the counter ${quote(key)} to ${number}:`;
       if (other !== undefined) findings.add('acknowledgedWriteLost', reason, operation, other);
-      makers.set(number, operation);
+      producers.set(number, operation);
     }
   }
 }
 
-function placedOf({ operation, before, own }: Told): Placed<HistoryOperation> {
+function toTimed({ operation, before, own }: Reading): TimedOperation<HistoryOperation> {
   const { call: called, ret } = operation;
   return { operation, called, returned: ret ?? Infinity, revision: before + own, isWrite: own > 0 };
 }

@@ -29,7 +29,7 @@ const levels: readonly (readonly DependencyKind[])[] = [
 ];
 
 /** The maximum number of start nodes tried when looking for the shortest cycle. */
-const beginningsMax = 100;
+const startNodesMax = 100;
 
 export class DependencyGraph {
   private readonly numbers = new Map<HistoryOperation, number>();
@@ -67,17 +67,17 @@ export class DependencyGraph {
     const successors = this.dependencies.map((ofOne) =>
       ofOne.filter(({ kind }) => kinds.includes(kind)).map(({ to }) => this.add(to)),
     );
-    if (kinds.includes('realTime')) this.addMoments(successors);
+    if (kinds.includes('realTime')) this.addTimeNodes(successors);
     const isLeft = successors.map(() => true);
-    peel(successors, isLeft);
-    peel(reversed(successors), isLeft);
+    removeSources(successors, isLeft);
+    removeSources(reversed(successors), isLeft);
     let shortest: number[] | undefined;
     let tried = 0;
     for (const start of this.operations.keys()) {
       if (isLeft[start] !== true) continue;
       const cycle = cycleFrom(start, successors, isLeft, this.operations.length);
       if (cycle !== undefined && cycle.length < (shortest?.length ?? Infinity)) shortest = cycle;
-      if (shortest?.length === 2 || ++tried === beginningsMax) break;
+      if (shortest?.length === 2 || ++tried === startNodesMax) break;
     }
     return shortest?.map((from, i, cycle) =>
       this.dependencyOf(from, cycle[(i + 1) % cycle.length] ?? from, kinds),
@@ -98,7 +98,7 @@ export class DependencyGraph {
    * Adds the return times as a chain of extra nodes, so that real-time order does not need an edge for every
    * pair of transactions.
    */
-  private addMoments(successors: number[][]): void {
+  private addTimeNodes(successors: number[][]): void {
     const returned = [...this.operations.entries()]
       // A transaction with an unknown outcome may take effect after it returned.
       .flatMap(([number, { ret, out }]) => (ret === null || out.st !== 'ok' ? [] : [{ number, ret }]))
@@ -118,7 +118,7 @@ export class DependencyGraph {
 }
 
 /** Repeatedly removes nodes without incoming edges, which cannot be in a cycle. */
-function peel(successors: readonly (readonly number[])[], isLeft: boolean[]): void {
+function removeSources(successors: readonly (readonly number[])[], isLeft: boolean[]): void {
   const incoming = new Int32Array(successors.length);
   const left = [...successors.keys()].filter((one) => isLeft[one]);
   for (const from of left) for (const to of successors[from] ?? []) incoming[to] = (incoming[to] ?? 0) + 1;
@@ -150,7 +150,7 @@ function cycleFrom(
     const next: number[] = [];
     for (const from of reached) {
       for (const to of successors[from] ?? []) {
-        if (to === start) return wayTo(from, start, cameFrom).filter((one) => one < count);
+        if (to === start) return pathTo(from, start, cameFrom).filter((one) => one < count);
         if (isLeft[to] !== true || cameFrom.has(to)) continue;
         cameFrom.set(to, from);
         // Time nodes do not add to a cycle's length.
@@ -162,11 +162,11 @@ function cycleFrom(
   return undefined;
 }
 
-function wayTo(end: number, start: number, cameFrom: ReadonlyMap<number, number>): number[] {
-  const way = [end];
+function pathTo(end: number, start: number, cameFrom: ReadonlyMap<number, number>): number[] {
+  const path = [end];
   for (let at = end; at !== start;) {
     at = cameFrom.get(at) ?? start;
-    way.unshift(at);
+    path.unshift(at);
   }
-  return way;
+  return path;
 }

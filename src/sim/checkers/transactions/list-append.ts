@@ -28,7 +28,7 @@ export function checkListAppend(operations: readonly HistoryOperation[], finding
     if (order !== undefined) addDependencies(graph, evidence, order, findings);
   }
   const cycle = graph.findCycle();
-  if (cycle !== undefined) tellCycle(cycle, findings);
+  if (cycle !== undefined) reportCycle(cycle, findings);
 }
 
 function evidenceOf(operations: readonly HistoryOperation[], findings: Findings): ListEvidence[] {
@@ -68,8 +68,8 @@ function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): rea
   for (const read of byLength) {
     const { operation, elements } = read;
     const differs = elements.findIndex((element, i) => element !== longest.elements[i]);
-    const isBeginning = differs < 0 && read !== longest;
-    if (isBeginning || !areSound(read, key, appends, findings) || differs < 0) continue;
+    const isPrefix = differs < 0 && read !== longest;
+    if (isPrefix || !checkElements(read, key, appends, findings) || differs < 0) continue;
     const [here, there] = [elements[differs], longest.elements[differs]].map(quote);
     const reason = `in the list ${quote(key)} it read ${here} instead of ${there}:`;
     findings.add('strictSerializability', reason, operation, longest.operation);
@@ -78,7 +78,7 @@ function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): rea
 }
 
 /** Checks that each element occurs once and has a writer that did not fail. */
-function areSound(
+function checkElements(
   { operation, elements }: ListRead,
   key: string,
   appends: ReadonlyMap<string, HistoryOperation>,
@@ -146,11 +146,11 @@ function readWithout(key: string): string {
   return `read ${quote(key)} without the element of`;
 }
 
-function tellCycle(cycle: readonly Dependency[], findings: Findings): void {
+function reportCycle(cycle: readonly Dependency[], findings: Findings): void {
   const kinds = cycle.map(({ kind }) => kind);
-  const words = cycle.map(({ why }, i) => `T${i + 1} ${why} T${i + 1 < cycle.length ? i + 2 : 1}`);
+  const edges = cycle.map(({ why }, i) => `T${i + 1} ${why} T${i + 1 < cycle.length ? i + 2 : 1}`);
   const others = cycle.slice(1).map((_, i) => `T${i + 2}`);
-  const reason = `it is T1 of a cycle, ${anomalyOf(kinds)}: ${words.join(', ')}; ${others.join(', ')}:`;
+  const reason = `it is T1 of a cycle, ${anomalyOf(kinds)}: ${edges.join(', ')}; ${others.join(', ')}:`;
   findings.add('strictSerializability', reason, ...cycle.map(({ from }) => from));
 }
 

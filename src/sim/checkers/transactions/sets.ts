@@ -3,7 +3,7 @@
 // order.
 
 import type { HistoryOperation } from '../../history/file.js';
-import { checkRealTimeOrder, type Placed } from '../clients/real-time.js';
+import { checkRealTimeOrder, type TimedOperation } from '../clients/real-time.js';
 import type { Findings } from '../findings.js';
 import { noteWriter, quote } from './evidence.js';
 
@@ -86,7 +86,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     }
     for (const member of members) if (!sizes.has(member)) sizes.set(member, members.size);
   }
-  const placed = reads.map(({ operation, members }) => placedAt(operation, members.size));
+  const timed = reads.map(({ operation, members }) => timedAt(operation, members.size));
   const sizeOf = new Map<HistoryOperation, number>();
   for (const [member, operation] of adds) {
     const size = sizes.get(member) ?? Infinity;
@@ -96,20 +96,20 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     sizeOf.set(operation, size);
     // The add goes between the first read that contains it and the previous read. The order of several adds
     // in that gap is unknown.
-    if (size < Infinity || operation.out.st === 'ok') placed.push(placedAt(operation, size - 0.5));
+    if (size < Infinity || operation.out.st === 'ok') timed.push(timedAt(operation, size - 0.5));
   }
-  checkRealTimeOrder(placed, (behind, returnedBefore) => {
+  checkRealTimeOrder(timed, (stale, returnedBefore) => {
     if (sizeOf.get(returnedBefore) === Infinity) {
       const reason = `its addition to the set ${quote(key)} is missing from a later read:`;
-      findings.add('acknowledgedWriteLost', reason, returnedBefore, behind);
+      findings.add('acknowledgedWriteLost', reason, returnedBefore, stale);
     } else {
       const reason = `the set ${quote(key)} already had more members before it was called:`;
-      findings.add('realTimeOrder', reason, behind, returnedBefore);
+      findings.add('realTimeOrder', reason, stale, returnedBefore);
     }
   });
 }
 
-function placedAt(operation: HistoryOperation, revision: number): Placed<HistoryOperation> {
+function timedAt(operation: HistoryOperation, revision: number): TimedOperation<HistoryOperation> {
   const { call: called, ret, out } = operation;
   // A transaction with an unknown outcome may take effect after it returned.
   const returned = ret === null || out.st !== 'ok' ? Infinity : ret;

@@ -5,10 +5,10 @@
 
 import type { Disk, DiskFile, Done } from '../../../base/env.js';
 import { concatBytes } from '../../../base/bytes.js';
-import { Dice } from '../dice.js';
+import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
-import { diskUnitBytes, type UnsyncedFate, type VirtualFile } from './file.js';
-import { diskError, type EntryFate, VirtualFolders } from './folders.js';
+import { sectorBytes, type UnsyncedFate, type VirtualFile } from './file.js';
+import { diskError, type EntryFate, VirtualDirectories } from './directories.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 export interface DiskTimes {
@@ -28,7 +28,7 @@ export type DiskCrash =
   | { readonly kind: 'kill' }
   | { readonly kind: 'power'; readonly unsynced: UnsyncedFate; readonly entries: EntryFate };
 
-interface WriteUnderWay {
+interface InFlightWrite {
   readonly file: VirtualFile;
   readonly offset: number;
   /** Copied only when the write completes, so a writer that reuses the buffers early corrupts its file. */
@@ -41,9 +41,9 @@ export const largestDelayUs = 3_000_000;
 export class VirtualDisk {
   private readonly scheduler: Scheduler;
   private readonly times: DiskTimes;
-  private readonly dice: Dice;
-  folders: VirtualFolders;
-  private readonly writesUnderWay = new Set<WriteUnderWay>();
+  private readonly rng: HashRng;
+  directories: VirtualDirectories;
+  private readonly inFlightWrites = new Set<InFlightWrite>();
   /** Fault: work is slower by this factor, 1 or more. */
   slowness = 1;
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
@@ -64,8 +64,8 @@ export class VirtualDisk {
   constructor(scheduler: Scheduler, seed: number, name: string, times: DiskTimes) {
     this.scheduler = scheduler;
     this.times = times;
-    this.dice = new Dice(seed, `disk ${name}`);
-    this.folders = this.newFolders();
+    this.rng = new HashRng(seed, `disk ${name}`);
+    this.directories = this.newDirectories();
   }
 
   /** The disk as `process` sees it. */
@@ -75,19 +75,19 @@ export class VirtualDisk {
 
   /** Applies the effects of a process kill or power loss. */
   crash(crash: DiskCrash): void {
-    for (const { file, offset, parts } of this.writesUnderWay) {
-      if (crash.kind === 'kill') file.writePart(offset, concatBytes(parts), this.dice);
+    for (const { file, offset, parts } of this.inFlightWrites) {
+      if (crash.kind === 'kill') file.writePart(offset, concatBytes(parts), this.rng);
       else file.write(offset, concatBytes(parts));
     }
-    this.writesUnderWay.clear();
+    this.inFlightWrites.clear();
     if (crash.kind === 'kill') return;
-    this.folders.losePower(crash.entries, this.dice);
-    for (const file of this.folders.files()) file.losePower(crash.unsynced, this.dice);
+    this.directories.losePower(crash.entries, this.rng);
+    for (const file of this.directories.files()) file.losePower(crash.unsynced, this.rng);
   }
 
   usedBytes(): number {
     let bytes = 0;
-    for (const file of this.folders.files()) bytes += file.size;
+    for (const file of this.directories.files()) bytes += file.size;
     return bytes;
   }
 
@@ -97,17 +97,17 @@ export class VirtualDisk {
 
   /** Fault: erases the disk. Call only while no process runs. */
   wipe(): void {
-    this.folders = this.newFolders();
+    this.directories = this.newDirectories();
   }
 
   /** A copy of everything as programs see it now, all of it durable. */
-  copy(): VirtualFolders {
-    return this.folders.copy();
+  copy(): VirtualDirectories {
+    return this.directories.copy();
   }
 
   /** Fault: rolls the disk back to the copy. Call only while no process runs. */
-  restore(copy: VirtualFolders): void {
-    this.folders = copy.copy();
+  restore(copy: VirtualDirectories): void {
+    this.directories = copy.copy();
   }
 
   /**
@@ -148,10 +148,10 @@ export class VirtualDisk {
 
   /** Tracks a write until the returned function is called, so that a crash in between can tear it. */
   beginWrite(file: VirtualFile, offset: number, parts: readonly Uint8Array[]): () => void {
-    const write: WriteUnderWay = { file, offset, parts };
-    this.writesUnderWay.add(write);
+    const write: InFlightWrite = { file, offset, parts };
+    this.inFlightWrites.add(write);
     return () => {
-      this.writesUnderWay.delete(write);
+      this.inFlightWrites.delete(write);
       file.write(offset, concatBytes(parts));
     };
   }
@@ -160,17 +160,17 @@ export class VirtualDisk {
   later(sort: 'read' | 'write' | 'sync', process: VirtualProcess, action: () => void): void {
     const { writeUsMin, writeUsMean, syncUsMin, syncUsMean } = this.times;
     const [min, mean] = sort === 'sync' ? [syncUsMin, syncUsMean] : [writeUsMin, writeUsMean];
-    const exponential = -Math.log(1 - this.dice.fraction()) * mean;
+    const exponential = -Math.log(1 - this.rng.fraction()) * mean;
     const { spikes } = this;
-    const spikeUs = spikes !== undefined && this.dice.chance(spikes.chance) ? spikes.spikeUs : 0;
+    const spikeUs = spikes !== undefined && this.rng.chance(spikes.chance) ? spikes.spikeUs : 0;
     const delayUs = Math.min(largestDelayUs, (min + exponential) * this.slowness + spikeUs);
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(delayUs, stuckUs), 'disk', process, action);
   }
 
-  private newFolders(): VirtualFolders {
+  private newDirectories(): VirtualDirectories {
     const { unitBytes, tearsUnits } = this.times;
-    return new VirtualFolders({ unitBytes: unitBytes ?? diskUnitBytes, tearsUnits: tearsUnits ?? false });
+    return new VirtualDirectories({ unitBytes: unitBytes ?? sectorBytes, tearsUnits: tearsUnits ?? false });
   }
 }
 
@@ -187,9 +187,9 @@ class ProcessDisk implements Disk {
   openSync(path: string, options: { create: boolean }): DiskFile {
     if (options.create) {
       this.effect('create', path);
-      return new ProcessFile(this.disk, this.process, path, this.disk.folders.create(path));
+      return new ProcessFile(this.disk, this.process, path, this.disk.directories.create(path));
     }
-    const file = this.disk.folders.file(path);
+    const file = this.disk.directories.file(path);
     if (file === undefined) throw diskError('ENOENT', 'open', path);
     return new ProcessFile(this.disk, this.process, path, file);
   }
@@ -201,7 +201,7 @@ class ProcessDisk implements Disk {
   ): void {
     const file = attempt(() => {
       const opened = this.openSync(path, { create: true });
-      return { opened, inode: this.disk.folders.file(path) as VirtualFile };
+      return { opened, inode: this.disk.directories.file(path) as VirtualFile };
     });
     this.disk.later('sync', this.process, () => {
       const filled = attempt(() => {
@@ -218,39 +218,39 @@ class ProcessDisk implements Disk {
   }
 
   existsSync(path: string): boolean {
-    return this.disk.folders.exists(path);
+    return this.disk.directories.exists(path);
   }
 
   listSync(directory: string): string[] {
-    return this.disk.folders.list(directory);
+    return this.disk.directories.list(directory);
   }
 
   makeDirectorySync(directory: string): void {
     this.effect('mkdir', directory);
-    this.disk.folders.makeDirectory(directory);
+    this.disk.directories.makeDirectory(directory);
   }
 
   renameSync(from: string, to: string): void {
     this.effect('rename', from);
-    this.disk.folders.rename(from, to);
+    this.disk.directories.rename(from, to);
   }
 
   removeSync(path: string): void {
     this.effect('unlink', path);
-    this.disk.folders.remove(path);
+    this.disk.directories.remove(path);
   }
 
   syncDirectorySync(directory: string): void {
     this.effect('sync', directory);
-    this.disk.folders.syncUpTo(directory, this.disk.folders.mark(directory));
+    this.disk.directories.syncUpTo(directory, this.disk.directories.mark(directory));
   }
 
   syncDirectory(directory: string, done: Done): void {
-    const mark = attempt(() => this.disk.folders.mark(directory));
+    const mark = attempt(() => this.disk.directories.mark(directory));
     this.disk.later('sync', this.process, () => {
       const synced = attempt(() => {
         this.effect('sync', directory);
-        this.disk.folders.syncUpTo(directory, mark());
+        this.disk.directories.syncUpTo(directory, mark());
       });
       deliver(synced, done);
     });

@@ -6,20 +6,20 @@
 // file also supports injected corruption.
 
 import { assertNever } from '../../../base/assert.js';
-import type { Dice } from '../dice.js';
+import type { HashRng } from '../hash-rng.js';
 
 /** The default sector size: the unit of atomic writes. */
-export const diskUnitBytes = 512;
+export const sectorBytes = 512;
 
 /** The write atomicity of the disk. */
-export interface UnitRules {
+export interface SectorRules {
   /** The sector size, a multiple of 512. */
   readonly unitBytes: number;
   /** Whether the last sector may be partly written. */
   readonly tearsUnits: boolean;
 }
 
-export const ordinaryUnits: UnitRules = { unitBytes: diskUnitBytes, tearsUnits: false };
+export const defaultSectorRules: SectorRules = { unitBytes: sectorBytes, tearsUnits: false };
 
 /** Data from this many most recent syncs is never corrupted. */
 const newestKept = 3;
@@ -45,13 +45,13 @@ export class VirtualFile {
   private pending: PendingWrite[] = [];
   /** Writes that have left `pending` since the file was made. */
   private settled = 0;
-  private readonly units: UnitRules;
+  private readonly sectors: SectorRules;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
   private readonly newestEnds: number[] = [];
 
-  constructor(ordinal: number, units: UnitRules = ordinaryUnits) {
+  constructor(ordinal: number, sectors: SectorRules = defaultSectorRules) {
     this.ordinal = ordinal;
-    this.units = units;
+    this.sectors = sectors;
   }
 
   read(offset: number, length: number): Uint8Array {
@@ -97,7 +97,7 @@ export class VirtualFile {
    * Simulates a power loss: `fate` and random choices decide which unsynced writes survive. A file that grew
    * normally extends only to its last surviving sector.
    */
-  losePower(fate: UnsyncedFate, dice: Dice): void {
+  losePower(fate: UnsyncedFate, rng: HashRng): void {
     switch (fate) {
       case 'none':
         break;
@@ -105,12 +105,12 @@ export class VirtualFile {
         this.syncUpTo(this.mark());
         break;
       case 'prefix':
-        this.keepPrefix(dice);
+        this.keepPrefix(rng);
         break;
       case 'subset':
-        this.keepSubset(dice);
+        this.keepSubset(rng);
         // The size is metadata, so it may survive without the data, which then reads as zeros.
-        if (this.size > this.durableSize && dice.chance(0.3)) this.keepLength(this.size);
+        if (this.size > this.durableSize && rng.chance(0.3)) this.keepLength(this.size);
         break;
       default:
         assertNever(fate);
@@ -121,35 +121,35 @@ export class VirtualFile {
   }
 
   /** Applies a random prefix of a write that was in flight when its process was killed. */
-  writePart(offset: number, bytes: Uint8Array, dice: Dice): void {
-    const kept = dice.integer(0, bytes.length);
+  writePart(offset: number, bytes: Uint8Array, rng: HashRng): void {
+    const kept = rng.integer(0, bytes.length);
     if (kept > 0) this.write(offset, bytes.subarray(0, kept));
   }
 
-  private keepPrefix(dice: Dice): void {
-    const whole = dice.integer(0, this.pending.length);
+  private keepPrefix(rng: HashRng): void {
+    const whole = rng.integer(0, this.pending.length);
     const torn = this.pending[whole];
     this.syncUpTo(this.settled + whole);
     if (torn === undefined) return;
-    const length = dice.integer(0, torn.bytes.length);
-    const { unitBytes, tearsUnits } = this.units;
-    const kept = tearsUnits ? length : unitFloor(torn.offset, length, unitBytes);
+    const length = rng.integer(0, torn.bytes.length);
+    const { unitBytes, tearsUnits } = this.sectors;
+    const kept = tearsUnits ? length : sectorFloor(torn.offset, length, unitBytes);
     if (kept > 0) this.makeDurable(torn.offset, torn.bytes.subarray(0, kept));
   }
 
-  private keepSubset(dice: Dice): void {
+  private keepSubset(rng: HashRng): void {
     // Each sector keeps a prefix of its own writes: once it has lost one, it receives no later ones.
     const cutOff = new Set<number>();
-    const survival = dice.fraction();
-    const { unitBytes } = this.units;
+    const survival = rng.fraction();
+    const { unitBytes } = this.sectors;
     for (const { offset, bytes } of this.pending) {
       let position = 0;
       while (position < bytes.length) {
-        const unit = Math.floor((offset + position) / unitBytes);
-        const end = Math.min(bytes.length, (unit + 1) * unitBytes - offset);
-        if (!cutOff.has(unit)) {
-          if (dice.chance(survival)) this.makeDurable(offset + position, bytes.subarray(position, end));
-          else cutOff.add(unit);
+        const sector = Math.floor((offset + position) / unitBytes);
+        const end = Math.min(bytes.length, (sector + 1) * unitBytes - offset);
+        if (!cutOff.has(sector)) {
+          if (rng.chance(survival)) this.makeDurable(offset + position, bytes.subarray(position, end));
+          else cutOff.add(sector);
         }
         position = end;
       }
@@ -179,7 +179,7 @@ export class VirtualFile {
 
   /** A copy of what programs read now, all of it durable. */
   copy(): VirtualFile {
-    const copy = new VirtualFile(this.ordinal, this.units);
+    const copy = new VirtualFile(this.ordinal, this.sectors);
     copy.write(0, this.current.subarray(0, this.size));
     copy.syncUpTo(copy.mark());
     return copy;
@@ -202,7 +202,7 @@ export class VirtualFile {
 }
 
 /** The largest length up to `length` at which a write at `offset` ends on a sector boundary; 0 if none. */
-function unitFloor(offset: number, length: number, unitBytes: number): number {
+function sectorFloor(offset: number, length: number, unitBytes: number): number {
   return Math.max(0, Math.floor((offset + length) / unitBytes) * unitBytes - offset);
 }
 

@@ -17,11 +17,11 @@ import {
   type StoreRange,
   type StoreRecord,
 } from '../../../kv/store.js';
-import { SnapshotGate, SnapshotRule, type Admitted } from '../../../storage/level/snapshot-gate.js';
-import { Dice } from '../dice.js';
+import { SnapshotGate, SnapshotRule, type Admitted } from '../../../storage/leveldb/snapshot-gate.js';
+import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import { largestDelayUs } from './disk.js';
-import { diskError } from './folders.js';
+import { diskError } from './directories.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 const historyPrefix: HistoryPrefix = 'V/';
@@ -42,7 +42,7 @@ interface VirtualDatabase {
 
 type Databases = Readonly<Record<'main' | 'history', VirtualDatabase>>;
 
-interface BatchUnderWay {
+interface InFlightBatch {
   readonly operations: readonly StoreOperation[];
   /** Set once the batch is visible: the values that it replaced, oldest first. */
   undo: { readonly key: ByteString; readonly value: Uint8Array | undefined }[] | undefined;
@@ -51,13 +51,13 @@ interface BatchUnderWay {
 export class VirtualStore {
   private readonly scheduler: Scheduler;
   private readonly times: StoreTimes;
-  private readonly dice: Dice;
+  private readonly rng: HashRng;
   private readonly values = new Map<ByteString, Uint8Array>();
   /** The keys of `values`, ascending. */
   private readonly keys: ByteString[] = [];
   /** The highest key of history that the store has ever held. */
   private historyFrontier: ByteString = '';
-  private batch: BatchUnderWay | undefined;
+  private batch: InFlightBatch | undefined;
   /** Set while `close` waits for the batch in flight. */
   private onIdle: (() => void) | undefined;
   /** Fault: the next batch fails; it may have been written or not. */
@@ -74,7 +74,7 @@ export class VirtualStore {
   constructor(scheduler: Scheduler, seed: number, name: string, times: StoreTimes) {
     this.scheduler = scheduler;
     this.times = times;
-    this.dice = new Dice(seed, `store ${name}`);
+    this.rng = new HashRng(seed, `store ${name}`);
   }
 
   /** The store as `process` sees it. */
@@ -131,13 +131,13 @@ export class VirtualStore {
   }
 
   /** Decides at random whether the batch was written and, if not, how many of its history records were. */
-  private settle(batch: BatchUnderWay): void {
-    const roll = this.dice.fraction();
+  private settle(batch: InFlightBatch): void {
+    const roll = this.rng.fraction();
     const history = batch.operations.filter(({ key }) => key.startsWith(historyPrefix));
     if (roll < 0.5) {
       if (batch.undo === undefined) this.apply(batch);
       // History deletions are written last and atomically, so they can be lost separately.
-      if (roll < 0.25) this.bringBack(batch);
+      if (roll < 0.25) this.restoreDeletedHistory(batch);
       return;
     }
     this.revert(batch);
@@ -152,9 +152,9 @@ export class VirtualStore {
   flipBit(key: ByteString, offset: number, bit: number): boolean {
     const byte = this.values.get(key)?.[offset];
     if (byte === undefined) return false;
-    const rotten = new Uint8Array(this.values.get(key) ?? []);
-    rotten[offset] = byte ^ (1 << bit);
-    this.values.set(key, rotten);
+    const corrupted = new Uint8Array(this.values.get(key) ?? []);
+    corrupted[offset] = byte ^ (1 << bit);
+    this.values.set(key, corrupted);
     return true;
   }
 
@@ -198,7 +198,7 @@ export class VirtualStore {
     this.onEffect();
     if (!process.effective) return;
     assert(this.batch === undefined, 'a second batch was started while one was in flight');
-    const batch: BatchUnderWay = { operations: [...operations], undo: undefined };
+    const batch: InFlightBatch = { operations: [...operations], undo: undefined };
     this.batch = batch;
     const changesHistory = batch.operations.some(
       ({ type, key }) => isOfHistory(key) && (type === 'delete' || key <= this.historyFrontier),
@@ -206,7 +206,7 @@ export class VirtualStore {
     const used = changesHistory ? [main, history] : [main];
     passGates(used, 'write', (release) => {
       for (const { rule } of used) rule.writeStarted();
-      if (this.dice.chance(0.5)) this.apply(batch);
+      if (this.rng.chance(0.5)) this.apply(batch);
       const finished: Done = (error) => {
         for (const { rule } of used) rule.writeFinished();
         release();
@@ -218,7 +218,7 @@ export class VirtualStore {
   }
 
   /** Completes the batch, and then a pending `close`. A failed batch is settled as after a crash. */
-  private finish(batch: BatchUnderWay, done: Done): void {
+  private finish(batch: InFlightBatch, done: Done): void {
     this.batch = undefined;
     const fails = this.failNextBatch;
     this.failNextBatch = false;
@@ -230,7 +230,7 @@ export class VirtualStore {
     onIdle?.();
   }
 
-  private apply(batch: BatchUnderWay): void {
+  private apply(batch: InFlightBatch): void {
     batch.undo = [];
     for (const operation of batch.operations) {
       const { key } = operation;
@@ -253,13 +253,13 @@ export class VirtualStore {
   }
 
   /** Restores the history records that the batch deleted. */
-  private bringBack({ undo = [] }: BatchUnderWay): void {
+  private restoreDeletedHistory({ undo = [] }: InFlightBatch): void {
     for (const { key, value } of undo) {
       if (value !== undefined && key.startsWith(historyPrefix) && !this.values.has(key)) this.put(key, value);
     }
   }
 
-  private revert(batch: BatchUnderWay): void {
+  private revert(batch: InFlightBatch): void {
     for (const { key, value } of (batch.undo ?? []).reverse()) this.put(key, value);
   }
 
@@ -284,7 +284,7 @@ export class VirtualStore {
   }
 
   private later(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
-    const delayUs = (minUs - Math.log(1 - this.dice.fraction()) * meanUs) * this.slowness;
+    const delayUs = (minUs - Math.log(1 - this.rng.fraction()) * meanUs) * this.slowness;
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(stuckUs, Math.min(largestDelayUs, delayUs)), 'store', process, action);
   }

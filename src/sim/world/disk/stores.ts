@@ -6,7 +6,7 @@ import type { ByteString } from '../../../base/bytes.js';
 import type { Done } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { OpenStore, StoreRecord, Stores } from '../../../kv/store.js';
-import { Dice } from '../dice.js';
+import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
 import { VirtualStore, type StoreTimes } from './store.js';
@@ -21,13 +21,13 @@ export class VirtualStores {
   private readonly seed: number;
   private readonly name: string;
   private readonly times: StoreTimes;
-  private readonly dice: Dice;
+  private readonly rng: HashRng;
   private readonly stores = new Map<string, VirtualStore>();
   private readonly open = new Set<string>();
   /** The stores that fail to open. */
-  private readonly damaged = new Set<string>();
+  private readonly corruptStores = new Set<string>();
   /** The stores that the current process is removing. */
-  private readonly leaving = new Set<string>();
+  private readonly removing = new Set<string>();
   private readonly removed = new Map<ByteString, RemovedRecord>();
   private slownessNow = 1;
   /** Whether `failNextBatch` was set while no store was open. */
@@ -40,7 +40,7 @@ export class VirtualStores {
     this.seed = seed;
     this.name = name;
     this.times = times;
-    this.dice = new Dice(seed, `stores ${name}`);
+    this.rng = new HashRng(seed, `stores ${name}`);
   }
 
   /** Fault: the next batch of an open store fails; it may have been written or not. */
@@ -89,8 +89,8 @@ export class VirtualStores {
   }
 
   /** Fault: makes the store fail to open. Call only while no process runs. */
-  damage(name: string): void {
-    if (this.stores.has(name)) this.damaged.add(name);
+  corrupt(name: string): void {
+    if (this.stores.has(name)) this.corruptStores.add(name);
   }
 
   /**
@@ -119,8 +119,8 @@ export class VirtualStores {
   /** Simulates the crash of the process that uses the stores. */
   crash(): void {
     this.open.clear();
-    for (const name of this.leaving) if (this.dice.chance(0.5)) this.forget(name);
-    this.leaving.clear();
+    for (const name of this.removing) if (this.rng.chance(0.5)) this.forget(name);
+    this.removing.clear();
     for (const store of this.stores.values()) store.crash();
   }
 
@@ -132,10 +132,10 @@ export class VirtualStores {
     this.onEffect();
     if (!process.effective) return;
     assert(!this.open.has(name), () => `the store ${name} is open already`);
-    assert(!this.leaving.has(name), () => `the store ${name} is being removed`);
+    assert(!this.removing.has(name), () => `the store ${name} is being removed`);
     this.open.add(name);
     this.later(process, () => {
-      if (this.damaged.has(name)) {
+      if (this.corruptStores.has(name)) {
         this.open.delete(name);
         const message = `the store ${name} is corrupt (injected fault)`;
         done(new KvorumError('CORRUPT', message, { details: { store: name } }), undefined);
@@ -172,9 +172,9 @@ export class VirtualStores {
     this.onEffect();
     if (!process.effective) return;
     assert(!this.open.has(name), () => `the store ${name} is removed while it is open`);
-    this.leaving.add(name);
+    this.removing.add(name);
     this.later(process, () => {
-      this.leaving.delete(name);
+      this.removing.delete(name);
       this.forget(name);
       done(undefined);
     });
@@ -182,11 +182,11 @@ export class VirtualStores {
 
   private forget(name: string): void {
     this.stores.delete(name);
-    this.damaged.delete(name);
+    this.corruptStores.delete(name);
   }
 
   private later(process: VirtualProcess, action: () => void): void {
-    const delayUs = -Math.log(1 - this.dice.fraction()) * this.times.readUsMean * this.slownessNow;
+    const delayUs = -Math.log(1 - this.rng.fraction()) * this.times.readUsMean * this.slownessNow;
     this.scheduler.schedule(Math.min(3_000_000, delayUs), 'store', process, action);
   }
 }

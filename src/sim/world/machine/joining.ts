@@ -5,17 +5,17 @@
 import type { Disk, NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
 import { ClientEngine } from '../../../client/engine/engine.js';
-import { writeFormationRecord } from '../../../server/cluster/formation-record.js';
-import { readOwnFolder, type OwnFolder } from '../../../server/life/own-folder.js';
-import { Introduction, type Newcomer } from '../../../server/members/introduction.js';
+import { writeClusterRecord } from '../../../server/cluster/cluster-record.js';
+import { readLocalMember, type LocalMember } from '../../../server/lifecycle/join.js';
+import { JoinHandshake, type JoiningNode } from '../../../server/members/join-handshake.js';
 import { readToken } from '../../../server/members/token.js';
-import { openDataFolder } from '../../../storage/folder/data-folder.js';
+import { openDataDirectory } from '../../../storage/data-dir/identity.js';
 import { VirtualClientNetwork } from '../network/client-network.js';
 import type { VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from './process.js';
 
 /** The operator's arguments for a join. */
-export interface JoinOrder {
+export interface JoinArguments {
   /** The node's name. */
   readonly name: string;
   /** As `kvorum member token` prints it. */
@@ -30,9 +30,9 @@ export interface JoiningProcess {
   readonly process: VirtualProcess;
   readonly disk: Disk;
   readonly network: VirtualNetwork;
-  readonly own: Pick<Newcomer, 'address' | 'formatLevelMax'>;
+  readonly own: Pick<JoiningNode, 'address' | 'formatLevelMax'>;
   /** Called when the data directory belongs to a member. */
-  joined(folder: OwnFolder): void;
+  joined(directory: LocalMember): void;
   refused(error: KvorumError): void;
   /** Called for any other failure, usually of the disk. */
   failed(error: Error): void;
@@ -42,14 +42,14 @@ export interface JoiningProcess {
 const joinTimeoutMs = 30_000;
 
 /** Final rejections, which a retry would not change. */
-const verdicts: readonly KvorumError['code'][] = ['DENIED', 'CONFLICT', 'INVALID_ARGUMENT', 'FORMAT'];
+const finalRejections: readonly KvorumError['code'][] = ['DENIED', 'CONFLICT', 'INVALID_ARGUMENT', 'FORMAT'];
 
-export function isVerdict({ code }: KvorumError): boolean {
-  return verdicts.includes(code);
+export function isFinalRejection({ code }: KvorumError): boolean {
+  return finalRejections.includes(code);
 }
 
 /** Joins the cluster, unless the disk shows that the node has already joined. */
-export function joinFrom(joining: JoiningProcess, order: JoinOrder): void {
+export function joinFrom(joining: JoiningProcess, args: JoinArguments): void {
   const { process, disk, joined, failed } = joining;
   const contain = (run: () => void): void => {
     try {
@@ -60,39 +60,39 @@ export function joinFrom(joining: JoiningProcess, order: JoinOrder): void {
   };
   process.timers.defer(() => {
     contain(() => {
-      const folder = readOwnFolder(disk);
-      if (folder === undefined) ask(joining, order, contain);
-      else joined(folder);
+      const directory = readLocalMember(disk);
+      if (directory === undefined) requestJoin(joining, args, contain);
+      else joined(directory);
     });
   });
 }
 
-function ask(
+function requestJoin(
   { process, disk, network, own, joined, refused }: JoiningProcess,
-  order: JoinOrder,
+  args: JoinArguments,
   contain: (run: () => void) => void,
 ): void {
-  const { name, token, isLearner, replaces } = order;
+  const { name, token, isLearner, replaces } = args;
   const { clock, timers, entropy } = process;
-  const { instanceId } = openDataFolder({ disk, entropy, nodeId: name });
-  const newcomer: Newcomer = { name, instanceId, ...own, isLearner, replaces };
-  const introduction = new Introduction(newcomer, readToken(token), entropy);
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name });
+  const newcomer: JoiningNode = { name, instanceId, ...own, isLearner, replaces };
+  const introduction = new JoinHandshake(newcomer, readToken(token), entropy);
   const links = new VirtualClientNetwork(network, process, () => engine.handler);
   const engine: ClientEngine = new ClientEngine(
     { clock, timers, entropy, network: links },
-    { endpoints: order.endpoints() },
+    { endpoints: args.endpoints() },
   );
   engine.start();
-  engine.submit({ kind: 'join', ...introduction.request }, joinTimeoutMs, (answer) => {
+  engine.submit({ kind: 'join', ...introduction.request }, joinTimeoutMs, (response) => {
     engine.close(() => undefined);
     contain(() => {
-      if (KvorumError.is(answer)) return refused(answer);
-      if (answer.kind !== 'joined') throw new Error(`unexpected response to a join: ${answer.kind}`);
-      writeFormationRecord(disk, { state: 'forming', ...introduction.open(answer) });
-      const folder = readOwnFolder(disk);
-      if (folder === undefined)
+      if (KvorumError.is(response)) return refused(response);
+      if (response.kind !== 'joined') throw new Error(`unexpected response to a join: ${response.kind}`);
+      writeClusterRecord(disk, { state: 'forming', ...introduction.open(response) });
+      const directory = readLocalMember(disk);
+      if (directory === undefined)
         throw new Error('the node joined, but its data directory has no record of that');
-      joined(folder);
+      joined(directory);
     });
   });
 }

@@ -9,29 +9,29 @@ import type { StoreRecord } from '../../../kv/store.js';
 import type { NodeConfig } from '../../../server/config/node-config.js';
 import type { NodeEvent, NodeEventKind, ServerEnv } from '../../../server/events.js';
 import type { RestoredStore } from '../../../server/backup/restore.js';
-import type { StreamTopics } from '../../../server/front/streams.js';
+import type { StreamTopics } from '../../../server/api/streams.js';
 import { ClusterView } from '../../../server/cluster/cluster-view.js';
 import { ServerNode } from '../../../server/node.js';
-import { EventLog } from '../../../server/operate/event-log.js';
-import type { Member } from '../../../wire/clients/answers.js';
+import { EventLog } from '../../../server/observability/event-log.js';
+import type { Member } from '../../../wire/clients/responses.js';
 import type { Violations } from '../../checkers/violations.js';
-import { roll32, streamOf } from '../dice.js';
-import { damageOutcomes } from '../../plan/fault-rules.js';
-import { type CrashFault, type CrashPhase, type DamageFault, nextOf } from '../../plan/faults.js';
-import { damageDisk, type RottenRecord } from './damage.js';
+import { roll32, streamOf } from '../hash-rng.js';
+import { corruptionOutcomes } from '../../plan/fault-rules.js';
+import { type CrashFault, type CrashPhase, type CorruptionFault, nextOf } from '../../plan/faults.js';
+import { corruptDisk, type CorruptedRecord } from './corruption.js';
 import { repairDisk } from './disk-faults.js';
 import type { MachinePlan, Plan } from '../../plan/plan.js';
-import type { CountName } from '../../run/marks.js';
+import type { CountName } from '../../run/coverage.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import { type DiskCrash, VirtualDisk } from '../disk/disk.js';
-import type { VirtualFolders } from '../disk/folders.js';
+import type { VirtualDirectories } from '../disk/directories.js';
 import { virtualCluster, type VirtualNetwork } from '../network/network.js';
 import { type LogSink, type ResumeOrder, VirtualProcess, virtualLogger } from './process.js';
 import { nodeConfigOf } from './config.js';
-import { endingOf } from './endings.js';
-import { isVerdict, joinFrom, type JoiningProcess, type JoinOrder } from './joining.js';
-import { restoreFrom, type Founding } from './restoring.js';
-import { newerLevel, softwareOf } from './software.js';
+import { exitReasonOf } from './expected-exits.js';
+import { isFinalRejection, joinFrom, type JoiningProcess, type JoinArguments } from './joining.js';
+import { restoreFrom, type BootstrapOptions } from './restoring.js';
+import { newerLevel, softwareOf } from './versions.js';
 import { VirtualStores, type RemovedRecord } from '../disk/stores.js';
 
 /** What a machine needs from the simulation. */
@@ -62,8 +62,8 @@ export interface MachineContext {
   count(name: CountName): void;
 }
 
-interface OlderDisk {
-  readonly disk: VirtualFolders;
+interface DiskCopy {
+  readonly disk: VirtualDirectories;
   readonly stores: ReturnType<VirtualStores['copy']>;
   /** The node's term and vote at the time of the copy. */
   readonly promises: string;
@@ -80,10 +80,10 @@ const phaseBegins: Readonly<Record<CrashPhase, NodeEventKind>> = {
 /** The delay before a node that exited by itself is restarted. */
 const operatorDelayMs = 700;
 /** How often a removed node is restarted, as by an operator unaware of the removal. */
-const vainStartsMax = 2;
+const removedRestartsMax = 2;
 
 /** A process's identity, and the members that it knows before reading its disk. */
-interface Place {
+interface NodeIdentity {
   readonly nodeId: NodeId;
   /** The name recorded in its data directory. */
   readonly name: string;
@@ -118,9 +118,9 @@ export class Machine {
   private phaseCrash: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
   private loop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
-  private olderDisk: OlderDisk | undefined;
+  private diskCopy: DiskCopy | undefined;
   /** Whether its disk was corrupted or rolled back. */
-  private wasDamaged = false;
+  private wasCorrupted = false;
   /**
    * Whether it has yet to recover acknowledged entries after corruption, even if it has not detected that.
    */
@@ -130,7 +130,7 @@ export class Machine {
   /** It lost its disk, and with it its identity. */
   isWiped = false;
   /** The corrupted records in its store, with their original values. Corruption is detected on read. */
-  readonly rotten: RottenRecord[] = [];
+  readonly rotten: CorruptedRecord[] = [];
   /** Whether it has stopped permanently and is never restarted. */
   isGone = false;
   /** Whether its latest exit since being wiped was caused by a disk error. */
@@ -138,12 +138,12 @@ export class Machine {
   /** Whether it has ever been a member of a bootstrapped cluster. */
   wasMember = false;
   /** Its join arguments; `undefined` for a founding member or an idle spare. */
-  private order: JoinOrder | undefined;
+  private order: JoinArguments | undefined;
   private hasJoined = false;
   /** `undefined` unless its node is a founding member. */
-  private founding: Founding | undefined;
+  private founding: BootstrapOptions | undefined;
   /** How often its node has exited because it was removed. */
-  private vainStarts = 0;
+  private removedRestarts = 0;
 
   constructor(context: MachineContext, plan: MachinePlan, ordinal: number, address: string) {
     const { scheduler } = context;
@@ -201,8 +201,8 @@ export class Machine {
       clockStartMs: this.plan.clockStartMs + 7_919 * this.incarnation,
       seed: roll32(plan.seed, streamOf(`process ${this.name}`), this.incarnation),
     });
-    if (this.order !== undefined) this.enter(process, this.order);
-    else if (this.founding !== undefined) this.found(process, this.founding);
+    if (this.order !== undefined) this.startJoining(process, this.order);
+    else if (this.founding !== undefined) this.startAsFounder(process, this.founding);
   }
 
   /** Its current address. */
@@ -229,9 +229,9 @@ export class Machine {
    * Wipes the disk and starts a new node that joins the cluster. Returns false, and does nothing, if the
    * machine hosts a member.
    */
-  join(order: JoinOrder): boolean {
+  join(order: JoinArguments): boolean {
     if (!this.isSpare && !this.isGone && !this.context.isRemoved(this.nodeId)) return false;
-    this.empty();
+    this.wipe();
     this.order = order;
     // Its certificate is issued for the node's name.
     const { plan, network } = this.context;
@@ -243,8 +243,8 @@ export class Machine {
   }
 
   /** Wipes the machine and makes it a founding member of a new cluster. */
-  beginAgain(founding: Founding): void {
-    this.empty();
+  resetAsFounder(founding: BootstrapOptions): void {
+    this.wipe();
     this.order = undefined;
     this.wasMember = false;
     this.founding = founding;
@@ -252,30 +252,30 @@ export class Machine {
   }
 
   /** Stops the node, wipes the disk and resets the fault state. */
-  private empty(): void {
+  private wipe(): void {
     this.takeDown({ kind: 'kill' });
-    damageDisk('wipe', 0, this.disk, this.stores);
-    this.olderDisk = undefined;
+    corruptDisk('wipe', 0, this.disk, this.stores);
+    this.diskCopy = undefined;
     this.isGone = false;
     this.isWiped = false;
     this.hasJoined = false;
-    this.wasDamaged = false;
+    this.wasCorrupted = false;
     this.lacksAcknowledged = false;
-    this.vainStarts = 0;
+    this.removedRestarts = 0;
   }
 
   /** Adds an address, which the node advertises from its next start. */
   moveTo(address: string): void {
-    this.context.network.alsoAt(this.address, address);
+    this.context.network.addAlias(this.address, address);
     this.addresses.unshift(address);
   }
 
   /** Makes the old addresses unreachable for peers, once they all know the new one. */
   leaveOldAddresses(): void {
-    for (const address of this.addresses.slice(1)) this.context.network.leaveToClients(address);
+    for (const address of this.addresses.slice(1)) this.context.network.closeToPeers(address);
   }
 
-  private enter(process: VirtualProcess, order: JoinOrder): void {
+  private startJoining(process: VirtualProcess, order: JoinArguments): void {
     const { context, address } = this;
     this.process = process;
     const joining: JoiningProcess = {
@@ -290,8 +290,8 @@ export class Machine {
       },
       refused: (error) => {
         context.log(this.name, 'world', `failed to join: ${error.message}`, {});
-        context.count(isVerdict(error) ? 'join refused' : 'join tried again');
-        this.isGone = isVerdict(error);
+        context.count(isFinalRejection(error) ? 'join refused' : 'join tried again');
+        this.isGone = isFinalRejection(error);
         this.endAfterEvent(process, 'kill');
       },
       failed: (error) => this.onStopped(process, error),
@@ -299,7 +299,7 @@ export class Machine {
     joinFrom(joining, order);
   }
 
-  private found(process: VirtualProcess, { members, backup }: Founding): void {
+  private startAsFounder(process: VirtualProcess, { members, backup }: BootstrapOptions): void {
     const { name, address, context } = this;
     const run = (): void => this.run(process, { nodeId: name, name, members });
     if (backup === undefined) return run();
@@ -317,7 +317,7 @@ export class Machine {
     });
   }
 
-  private run(process: VirtualProcess, { nodeId, name, members }: Place): void {
+  private run(process: VirtualProcess, { nodeId, name, members }: NodeIdentity): void {
     const { network, plan, log } = this.context;
     this.nodeId = nodeId;
     const nodeNetwork = network.attachNode(
@@ -326,7 +326,7 @@ export class Machine {
       () => node.handler,
       () => this.onEffect(),
     );
-    for (const former of this.addresses.slice(1)) network.alsoAt(this.address, former);
+    for (const former of this.addresses.slice(1)) network.addAlias(this.address, former);
     const { clock, timers } = process;
     const eventLog = new EventLog({ logger: virtualLogger(this.name, log), clock, timers });
     const env: ServerEnv = {
@@ -378,51 +378,51 @@ export class Machine {
    * Stops the machine, corrupts its disk and restarts it. Does nothing before it has been a member, when it
    * has no data.
    */
-  damage({ damage, position, downMs }: DamageFault): void {
+  corrupt({ damage: corrupt, position, downMs }: CorruptionFault): void {
     if (!this.wasMember || this.isWiped) return;
     // In some runs peers are not notified, and still receive the old process's messages in flight.
     this.takeDown({ kind: 'kill' }, Math.floor(position * 64) % 2 === 1);
-    const done = damageDisk(damage, position, this.disk, this.stores);
+    const done = corruptDisk(corrupt, position, this.disk, this.stores);
     this.context.log(this.name, 'world', done?.words ?? 'there is nothing to corrupt', {});
     if (done !== undefined) {
-      this.wasDamaged = true;
+      this.wasCorrupted = true;
       this.lacksAcknowledged = true;
-      this.context.count(`damage: ${damage}`);
+      this.context.count(`damage: ${corrupt}`);
     }
-    if (done !== undefined && damage === 'otherState') {
+    if (done !== undefined && corrupt === 'otherState') {
       this.mayDiverge = true;
       this.context.stateChanged(this);
     }
     if (done?.rotten !== undefined) this.rotten.push(done.rotten);
-    this.isWiped = damageOutcomes[damage] === 'stops';
+    this.isWiped = corruptionOutcomes[corrupt] === 'stops';
     this.isStoppedByDisk = false;
     this.startIn(downMs);
   }
 
   /** Saves a copy of the disk for `rollBack`. */
-  keepCopy(): void {
+  saveDiskCopy(): void {
     if (!this.wasMember) return;
-    this.olderDisk = { disk: this.disk.copy(), stores: this.stores.copy(), promises: this.promises };
+    this.diskCopy = { disk: this.disk.copy(), stores: this.stores.copy(), promises: this.promises };
   }
 
-  /** Whether its term and vote are unchanged since `keepCopy`, so that a rollback loses only entries. */
-  get hasOldPromises(): boolean {
-    return this.node?.raft !== undefined && this.olderDisk?.promises === this.promises;
+  /** Whether its term and vote are unchanged since `saveDiskCopy`, so that a rollback loses only entries. */
+  get isHardStateUnchanged(): boolean {
+    return this.node?.raft !== undefined && this.diskCopy?.promises === this.promises;
   }
 
   private get promises(): string {
     return `${this.node?.raft?.currentTerm} ${this.node?.raft?.votedFor}`;
   }
 
-  /** Restarts the machine on the disk saved by `keepCopy`. Returns false if there is no copy. */
+  /** Restarts the machine on the disk saved by `saveDiskCopy`. Returns false if there is no copy. */
   rollBack(downMs: number): boolean {
-    const { olderDisk } = this;
-    if (olderDisk === undefined || this.isWiped) return false;
+    const { diskCopy } = this;
+    if (diskCopy === undefined || this.isWiped) return false;
     this.takeDown({ kind: 'kill' });
-    this.disk.restore(olderDisk.disk);
-    this.stores.restore(olderDisk.stores);
-    this.olderDisk = undefined;
-    this.wasDamaged = true;
+    this.disk.restore(diskCopy.disk);
+    this.stores.restore(diskCopy.stores);
+    this.diskCopy = undefined;
+    this.wasCorrupted = true;
     this.mayDiverge = true;
     this.context.log(this.name, 'world', 'its disk is rolled back', {});
     this.context.count('rolled back');
@@ -431,7 +431,7 @@ export class Machine {
   }
 
   /** Takes the machine down permanently. */
-  bury(): void {
+  destroy(): void {
     this.isGone = true;
     this.startIn(Infinity);
     this.takeDown({ kind: 'power', unsynced: 'none', entries: 'none' });
@@ -470,7 +470,7 @@ export class Machine {
   }
 
   /** In a mixed-version run, switches to the newest version. */
-  private renewSoftware(): void {
+  private upgradeSoftware(): void {
     const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < newerLevel;
     if (!isOld) return;
     this.software = softwareOf(newerLevel);
@@ -505,7 +505,7 @@ export class Machine {
     repairDisk(this.disk, this.stores);
     this.slowProcessor(0);
     this.resume('messagesFirst');
-    this.renewSoftware();
+    this.upgradeSoftware();
     this.start();
   }
 
@@ -525,7 +525,7 @@ export class Machine {
   private onStopped(process: VirtualProcess, error: Error | undefined): void {
     if (!process.effective || this.process !== process || error === undefined) return;
     const { context, isWiped } = this;
-    const ending = endingOf(error, {
+    const exitReason = exitReasonOf(error, {
       isTooOld: this.software.formatLevelMax < context.highestLevel(),
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
@@ -533,15 +533,16 @@ export class Machine {
       mayDiverge: this.mayDiverge || context.isHistoryLost(),
       isStopping: this.isStopping,
     });
-    if (ending === 'as removed') this.vainStarts++;
-    if (ending === 'without its identity' || this.vainStarts > vainStartsMax) this.isGone = true;
+    if (exitReason === 'as removed') this.removedRestarts++;
+    if (exitReason === 'without its identity' || this.removedRestarts > removedRestartsMax)
+      this.isGone = true;
     this.isStoppedByDisk = KvorumError.is(error, 'DISK');
-    if (ending === undefined)
+    if (exitReason === undefined)
       context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
-    context.count(`stopped ${ending ?? 'by an error'}`);
+    context.count(`stopped ${exitReason ?? 'by an error'}`);
     // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
     // all.
-    this.endAfterEvent(process, ending === undefined ? 'kill' : 'power');
+    this.endAfterEvent(process, exitReason === undefined ? 'kill' : 'power');
   }
 
   /**
@@ -565,7 +566,7 @@ export class Machine {
     this.midwayCrash = undefined;
     this.isStopping = false;
     process.kill();
-    for (const former of this.addresses.slice(1)) this.context.network.vacate(former);
+    for (const former of this.addresses.slice(1)) this.context.network.stopListening(former);
     this.context.network.detach(process, this.address, isSilent ? 'power' : 'kill');
     this.disk.crash(crash);
     this.stores.crash();
@@ -581,7 +582,7 @@ export class Machine {
   private onEvent(event: NodeEvent): void {
     this.context.event(this, event);
     if (event.kind === 'votesAgain') this.lacksAcknowledged = false;
-    if (event.kind === 'damageFound' && !this.wasDamaged) {
+    if (event.kind === 'damageFound' && !this.wasCorrupted) {
       // A repair would hide this bug, but a crash alone must never cost a member its log.
       const { message } = event.damage;
       this.context.violations.add(

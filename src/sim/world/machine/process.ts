@@ -80,7 +80,7 @@ export class VirtualProcess {
       },
       defer: soon,
       // A real tick ends before any other event. Allowing events in between only makes the test stricter.
-      atTurnEnd: soon,
+      atTickEnd: soon,
     };
   }
 

@@ -6,16 +6,16 @@ import type { Disk } from '../../../base/env.js';
 import type { Software } from '../../../kv/format-level.js';
 import type { Stores } from '../../../kv/store.js';
 import { restoreStore, type RestoredStore } from '../../../server/backup/restore.js';
-import { readFormationRecord, writeFormationRecord } from '../../../server/cluster/formation-record.js';
+import { readClusterRecord, writeClusterRecord } from '../../../server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../../server/peers/secret.js';
-import { firstCurrent } from '../../../storage/folder/current.js';
-import { openDataFolder } from '../../../storage/folder/data-folder.js';
-import type { Member } from '../../../wire/clients/answers.js';
+import { firstCurrent } from '../../../storage/data-dir/current.js';
+import { openDataDirectory } from '../../../storage/data-dir/identity.js';
+import type { Member } from '../../../wire/clients/responses.js';
 import { fieldLimits } from '../../../wire/limits.js';
 import type { VirtualProcess } from './process.js';
 
 /** The start arguments of a founding member. */
-export interface Founding {
+export interface BootstrapOptions {
   /** The cluster file. */
   readonly members: readonly Member[];
   /** The backup's chunks. Without a backup, the cluster bootstraps once all members have connected. */
@@ -44,7 +44,7 @@ export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringP
   const { process, disk, stores, software, done, failed } = restoring;
   const { clock, timers } = process;
   timers.defer(() => {
-    if (readFormationRecord(disk) !== undefined) return done();
+    if (readClusterRecord(disk) !== undefined) return done();
     let taken = 0;
     const options = {
       stores,
@@ -69,11 +69,11 @@ function beginCluster(
   { header, formatLevel }: RestoredStore,
 ): void {
   const { entropy } = process;
-  const { instanceId } = openDataFolder({ disk, entropy, nodeId: own.nodeId });
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: own.nodeId });
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
   const formation = { clusterId, members: [{ ...own, instanceId }], formatLevel, earlierIds };
   const secret = ClusterSecret.draw(entropy);
   const admits = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== own.nodeId);
-  writeFormationRecord(disk, { state: 'forming', formation, secret, admits });
+  writeClusterRecord(disk, { state: 'forming', formation, secret, admits });
 }

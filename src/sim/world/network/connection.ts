@@ -7,21 +7,21 @@
 
 import { linkBacklogBytes, type LinkId } from '../../../base/env.js';
 import { beginsWithSnapshot } from '../../../wire/snapshots/codec.js';
-import { roll, streamOf } from '../dice.js';
+import { roll, streamOf } from '../hash-rng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
-import type { Conditions, WayState } from './ways.js';
-import { withWrongTerm } from './wrong-bit.js';
+import type { Conditions, RouteState } from './routes.js';
+import { withFlippedTermBit } from './bit-flip.js';
 
-export type { Conditions } from './ways.js';
+export type { Conditions } from './routes.js';
 export type LinkMode = 'tcp' | 'datagram';
 
 /** What a connection needs to know of the network around it. */
-export interface Surroundings {
+export interface ConnectionContext {
   readonly scheduler: Scheduler;
   readonly seed: number;
   readonly conditions: Conditions;
-  wayOf(fromHost: string, toHost: string): WayState;
+  routeOf(fromHost: string, toHost: string): RouteState;
   /** Reports that an end received a message or a close from the other end in this event. */
   heard(fromHost: string, byHost: string): void;
   /** Reports that both ends of the connection are closed. */
@@ -44,7 +44,7 @@ export interface Endpoint {
 interface Direction {
   readonly from: Endpoint;
   readonly to: Endpoint;
-  readonly way: WayState;
+  readonly way: RouteState;
   readonly stream: number;
   /** Whether everything sent is silently dropped. */
   silent: boolean;
@@ -60,10 +60,10 @@ interface Direction {
 }
 
 /** The first messages in each direction are the handshake, which per-message faults do not affect. */
-const introductionMessages = 2;
+const handshakeMessages = 2;
 
 export class Connection {
-  private readonly around: Surroundings;
+  private readonly context: ConnectionContext;
   private readonly mode: LinkMode;
   private readonly directions: readonly [Direction, Direction];
   /** Once set, nothing more that is sent arrives, and both ends are notified. */
@@ -74,17 +74,23 @@ export class Connection {
   private acceptedUs = 0;
 
   /** `name` must be unique among all connections, and the same in every run of the plan. */
-  constructor(around: Surroundings, mode: LinkMode, name: string, dialer: Endpoint, acceptor: Endpoint) {
-    this.around = around;
+  constructor(
+    context: ConnectionContext,
+    mode: LinkMode,
+    name: string,
+    dialer: Endpoint,
+    acceptor: Endpoint,
+  ) {
+    this.context = context;
     this.mode = mode;
     const direction = (from: Endpoint, to: Endpoint): Direction => ({
       from,
       to,
-      way: around.wayOf(from.hostName, to.hostName),
+      way: context.routeOf(from.hostName, to.hostName),
       stream: streamOf(`${name} ${from.hostName}>${to.hostName}`),
       silent: false,
       sent: 0,
-      lastDeliveryUs: around.scheduler.nowUs,
+      lastDeliveryUs: context.scheduler.nowUs,
       undeliveredBytes: 0,
       hasBacklog: false,
       held: [],
@@ -105,22 +111,22 @@ export class Connection {
   /** Returns false if the link is closed or its buffer is full. True does not guarantee delivery. */
   send(from: Endpoint, message: Uint8Array): boolean {
     const direction = this.directionFrom(from);
-    const { way } = direction;
-    if (!from.open || direction.undeliveredBytes + message.length > way.bufferBytesMax) return false;
+    const { way: route } = direction;
+    if (!from.open || direction.undeliveredBytes + message.length > route.bufferBytesMax) return false;
     const counter = direction.sent++;
     if (this.broken) return true;
     if (direction.silent) {
       direction.undeliveredBytes += message.length;
       return true;
     }
-    const { loss, duplication } = way.conditions ?? this.around.conditions;
+    const { loss, duplication } = route.conditions ?? this.context.conditions;
     const exposed = this.isExposed(message, counter);
-    if (exposed && roll(this.around.seed, direction.stream, 4 * counter) < loss) {
+    if (exposed && roll(this.context.seed, direction.stream, 4 * counter) < loss) {
       if (this.mode === 'tcp') this.reset();
       return true;
     }
     this.transmit(direction, message, counter);
-    const doubled = roll(this.around.seed, direction.stream, 4 * counter + 1) < duplication;
+    const doubled = roll(this.context.seed, direction.stream, 4 * counter + 1) < duplication;
     if (exposed && this.mode === 'datagram' && doubled) this.transmit(direction, message, counter);
     return true;
   }
@@ -136,7 +142,7 @@ export class Connection {
     const direction = this.directionFrom(end);
     if (direction.silent) return;
     if (this.isHeld(direction)) direction.held.push(undefined);
-    else this.tellClosed(direction.to, this.arrivalUs(direction, 0) - this.around.scheduler.nowUs);
+    else this.notifyClosed(direction.to, this.arrivalUs(direction, 0) - this.context.scheduler.nowUs);
   }
 
   /** The process at this end died; the other end learns it after `delayUs`. */
@@ -144,8 +150,8 @@ export class Connection {
     end.open = false;
     this.broken = true;
     const other = this.directionFrom(end).to;
-    if (other.open) this.tellClosed(other, delayUs);
-    else this.around.forget(this);
+    if (other.open) this.notifyClosed(other, delayUs);
+    else this.context.forget(this);
   }
 
   /**
@@ -158,7 +164,7 @@ export class Connection {
     for (const direction of this.directions) {
       direction.held.length = 0;
       direction.undeliveredBytes = 0;
-      this.tellClosed(direction.to, this.fraction() ** 3 * 500_000);
+      this.notifyClosed(direction.to, this.fraction() ** 3 * 500_000);
     }
   }
 
@@ -166,8 +172,8 @@ export class Connection {
    * Makes the connection half-open: everything sent on the route, including a close, is silently dropped
    * until a later `reset`.
    */
-  silence(way: WayState): void {
-    for (const direction of this.directions) if (direction.way === way) direction.silent = true;
+  silence(route: RouteState): void {
+    for (const direction of this.directions) if (direction.way === route) direction.silent = true;
   }
 
   /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
@@ -179,7 +185,7 @@ export class Connection {
     }
     // Models a heartbeat timeout, unless the route actively rejects traffic.
     const delayUs = refuses ? 1_000 : 5_000 + this.fraction() ** 3 * 3_000_000;
-    this.resetEvent = this.around.scheduler.schedule(delayUs, 'fault', undefined, () => {
+    this.resetEvent = this.context.scheduler.schedule(delayUs, 'fault', undefined, () => {
       this.resetEvent = undefined;
       this.reset();
     });
@@ -199,7 +205,7 @@ export class Connection {
     if (direction.way.cuts > 0 || direction.way.clogs > 0) return;
     for (const message of direction.held.splice(0)) {
       const arrivalUs = this.arrivalUs(direction, direction.sent, message?.length);
-      if (message === undefined) this.tellClosed(direction.to, arrivalUs - this.around.scheduler.nowUs);
+      if (message === undefined) this.notifyClosed(direction.to, arrivalUs - this.context.scheduler.nowUs);
       else this.deliver(direction, message, arrivalUs);
     }
   }
@@ -224,23 +230,23 @@ export class Connection {
    * Whether per-message faults apply. Handshakes are exempt, and so are snapshot frames in `datagram` mode.
    */
   private isExposed(message: Uint8Array, counter: number): boolean {
-    if (counter < introductionMessages) return false;
+    if (counter < handshakeMessages) return false;
     return this.mode === 'tcp' || !beginsWithSnapshot(message);
   }
 
   private deliver(direction: Direction, sent: Uint8Array, arrivalUs: number): void {
-    const { to, way } = direction;
-    const { scheduler } = this.around;
+    const { to, way: route } = direction;
+    const { scheduler } = this.context;
     let message = sent;
-    if (way.wrongTermBit !== undefined) {
-      message = withWrongTerm(sent, way.wrongTermBit) ?? sent;
-      if (message !== sent) way.wrongTermBit = undefined;
+    if (route.wrongTermBit !== undefined) {
+      message = withFlippedTermBit(sent, route.wrongTermBit) ?? sent;
+      if (message !== sent) route.wrongTermBit = undefined;
     }
     const arrive = (): void => {
       this.delivered(direction, sent.length);
       // Deliver a copy: processes share no memory, and the sender may reuse its buffer.
       if (!to.open) return;
-      this.around.heard(direction.from.hostName, to.hostName);
+      this.context.heard(direction.from.hostName, to.hostName);
       to.onMessage(new Uint8Array(message));
     };
     scheduler.schedule(arrivalUs - scheduler.nowUs, 'message', to.process, arrive, message);
@@ -251,22 +257,22 @@ export class Connection {
     if (direction.undeliveredBytes > 0 || !direction.hasBacklog) return;
     direction.hasBacklog = false;
     const { from } = direction;
-    this.around.scheduler.schedule(0, 'link', from.process, () => {
+    this.context.scheduler.schedule(0, 'link', from.process, () => {
       if (from.open) from.onDrained?.();
     });
   }
 
   /** The arrival time of a message sent now. Order is preserved unless `isAlone` is set. */
   private arrivalUs(direction: Direction, counter: number, bytes = 0, isAlone = false): number {
-    const { way } = direction;
-    const { seed, scheduler } = this.around;
-    const { latencyUsMin, latencyUsMean, reordering } = way.conditions ?? this.around.conditions;
+    const { way: route } = direction;
+    const { seed, scheduler } = this.context;
+    const { latencyUsMin, latencyUsMean, reordering } = route.conditions ?? this.context.conditions;
     const exponential = -Math.log(1 - roll(seed, direction.stream, 4 * counter + 2)) * latencyUsMean;
     const travelUs = latencyUsMin + Math.min(exponential, 1_000_000);
     let leavesUs = scheduler.nowUs;
-    if (way.bytesPerSecond !== Infinity) {
-      leavesUs = Math.max(leavesUs, way.busyUntilUs) + (bytes * 1_000_000) / way.bytesPerSecond;
-      way.busyUntilUs = leavesUs;
+    if (route.bytesPerSecond !== Infinity) {
+      leavesUs = Math.max(leavesUs, route.busyUntilUs) + (bytes * 1_000_000) / route.bytesPerSecond;
+      route.busyUntilUs = leavesUs;
     }
     if (isAlone) {
       const lot = this.fraction();
@@ -278,25 +284,25 @@ export class Connection {
   }
 
   private earliestUs(direction: Direction): number {
-    return Math.max(direction.lastDeliveryUs, this.around.scheduler.nowUs);
+    return Math.max(direction.lastDeliveryUs, this.context.scheduler.nowUs);
   }
 
-  private tellClosed(end: Endpoint, delayUs: number): void {
-    const { scheduler } = this.around;
+  private notifyClosed(end: Endpoint, delayUs: number): void {
+    const { scheduler } = this.context;
     const timeUs = Math.max(scheduler.nowUs + Math.max(0, delayUs), this.acceptedUs);
     scheduler.scheduleAt(timeUs, 'link', end.process, () => {
       const wasOpen = end.open;
       end.open = false;
-      if (this.ends.every(({ open }) => !open)) this.around.forget(this);
+      if (this.ends.every(({ open }) => !open)) this.context.forget(this);
       if (!wasOpen) return;
-      this.around.heard(this.directionFrom(end).to.hostName, end.hostName);
+      this.context.heard(this.directionFrom(end).to.hostName, end.hostName);
       end.onClosed();
     });
   }
 
   /** Whether a new message must wait, because the route is blocked or earlier messages are held. */
-  private isHeld({ held, way }: Direction): boolean {
-    return held.length > 0 || way.cuts > 0 || way.clogs > 0;
+  private isHeld({ held, way: route }: Direction): boolean {
+    return held.length > 0 || route.cuts > 0 || route.clogs > 0;
   }
 
   private directionFrom(end: Endpoint): Direction {
@@ -304,6 +310,6 @@ export class Connection {
   }
 
   private fraction(): number {
-    return roll(this.around.seed, this.directions[0].stream ^ 0x5bd1e995, this.rolls++);
+    return roll(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.rolls++);
   }
 }

@@ -3,12 +3,12 @@
 // one-way cuts.
 
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin } from '../../../base/env.js';
-import { Dice, streamOf } from '../dice.js';
+import { HashRng, streamOf } from '../hash-rng.js';
 import { LinkTable } from './link-table.js';
 import type { Scheduler } from '../scheduler.js';
 import { Connection, type Endpoint, type LinkMode } from './connection.js';
 import type { VirtualProcess } from '../machine/process.js';
-import { type Conditions, Ways, type WayState } from './ways.js';
+import { type Conditions, Routes, type RouteState } from './routes.js';
 
 /** Sees every message between nodes at the moment it is sent. */
 export type PeerTap = (fromHost: string, toHost: string, message: Uint8Array) => void;
@@ -44,7 +44,7 @@ export class VirtualNetwork {
   readonly seed: number;
   readonly peerMode: LinkMode;
   readonly conditions: Conditions;
-  readonly dice: Dice;
+  readonly dice: HashRng;
   /** Set by the world's checkers. */
   peerTap: PeerTap = () => undefined;
   linkWatch: LinkWatch | undefined;
@@ -54,12 +54,12 @@ export class VirtualNetwork {
   readonly identities = new Map<string, Identity>();
   private readonly listeners = new Map<string, Listener>();
   /** Addresses of machines without power, where connections time out instead of being refused. */
-  private readonly darkAddresses = new Set<string>();
+  private readonly unpoweredAddresses = new Set<string>();
   /** Old addresses that peers can no longer reach. */
   private readonly formerAddresses = new Set<string>();
   /** Maps a node's address to the attacker's, which takes its connections while the node is unreachable. */
   private readonly impostors = new Map<string, string>();
-  private readonly ways = new Ways();
+  private readonly routes = new Routes();
   private readonly connections = new Set<Connection>();
   private readonly connectionCounts = new Map<string, number>();
 
@@ -68,7 +68,7 @@ export class VirtualNetwork {
     this.seed = seed ^ streamOf('network');
     this.peerMode = peerMode;
     this.conditions = conditions;
-    this.dice = new Dice(this.seed, 'dialing');
+    this.dice = new HashRng(this.seed, 'dialing');
   }
 
   /**
@@ -82,34 +82,34 @@ export class VirtualNetwork {
   ): Network {
     const network = new NodeNetwork(this, process, handler, onEffect);
     this.listeners.set(address, { hostName: process.name, process, handler, network });
-    this.darkAddresses.delete(address);
+    this.unpoweredAddresses.delete(address);
     return network;
   }
 
   /** Makes the listener at `address` reachable at `other` too. */
-  alsoAt(address: string, other: string): void {
+  addAlias(address: string, other: string): void {
     const listener = this.listeners.get(address);
     if (listener !== undefined) this.listeners.set(other, listener);
   }
 
   /** Stops listening at the address. Existing links stay open. */
-  vacate(address: string): void {
+  stopListening(address: string): void {
     this.listeners.delete(address);
-    this.darkAddresses.delete(address);
+    this.unpoweredAddresses.delete(address);
   }
 
   /**
    * Closes the address to peers. Clients can still use it, because one that was partitioned during the move
    * would otherwise never find the cluster again.
    */
-  leaveToClients(address: string): void {
+  closeToPeers(address: string): void {
     this.formerAddresses.add(address);
   }
 
   /** Removes a dead process. After a power loss its peers are not notified, and find out by timeout. */
   detach(process: VirtualProcess, address: string, kind: 'kill' | 'power'): void {
     this.listeners.delete(address);
-    if (kind === 'power') this.darkAddresses.add(address);
+    if (kind === 'power') this.unpoweredAddresses.add(address);
     for (const connection of [...this.connections]) {
       const end = connection.ends.find((candidate) => candidate.process === process);
       if (end === undefined) continue;
@@ -119,33 +119,33 @@ export class VirtualNetwork {
     }
   }
 
-  wayOf(fromHost: string, toHost: string): WayState {
-    return this.ways.of(fromHost, toHost);
+  routeOf(fromHost: string, toHost: string): RouteState {
+    return this.routes.of(fromHost, toHost);
   }
 
   /** Removes all per-route condition overrides. */
-  forgetOwnConditions(): void {
-    this.ways.forgetOwnConditions();
+  clearConditionOverrides(): void {
+    this.routes.clearConditionOverrides();
   }
 
   /** Cuts the routes. With `refuses`, connections that use them break immediately. */
   block(pairs: readonly Pair[], refuses = false): void {
-    for (const way of this.waysOf(pairs)) way.cuts++;
+    for (const route of this.routesOf(pairs)) route.cuts++;
     for (const connection of this.connectionsOver(pairs)) connection.blocked(refuses);
   }
 
   unblock(pairs: readonly Pair[]): void {
-    for (const way of this.waysOf(pairs)) way.cuts = Math.max(0, way.cuts - 1);
+    for (const route of this.routesOf(pairs)) route.cuts = Math.max(0, route.cuts - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
   /** Holds messages on the routes until `unclog`. */
   clog(pairs: readonly Pair[]): void {
-    for (const way of this.waysOf(pairs)) way.clogs++;
+    for (const route of this.routesOf(pairs)) route.clogs++;
   }
 
   unclog(pairs: readonly Pair[]): void {
-    for (const way of this.waysOf(pairs)) way.clogs = Math.max(0, way.clogs - 1);
+    for (const route of this.routesOf(pairs)) route.clogs = Math.max(0, route.clogs - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
@@ -154,7 +154,7 @@ export class VirtualNetwork {
    */
   silence(pairs: readonly Pair[]): Connection[] {
     const silenced = this.connectionsOver(pairs);
-    for (const connection of silenced) for (const way of this.waysOf(pairs)) connection.silence(way);
+    for (const connection of silenced) for (const route of this.routesOf(pairs)) connection.silence(route);
     return silenced;
   }
 
@@ -164,17 +164,17 @@ export class VirtualNetwork {
   }
 
   /** Flips this bit in the next term sent on each route. */
-  spoilTerm(pairs: readonly Pair[], bit: number): void {
-    for (const way of this.waysOf(pairs)) way.wrongTermBit = bit;
+  flipTermBit(pairs: readonly Pair[], bit: number): void {
+    for (const route of this.routesOf(pairs)) route.wrongTermBit = bit;
   }
 
   /** Limits the routes' bandwidth and buffer size; `undefined` removes the limit. */
-  narrow(pairs: readonly Pair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
-    for (const way of this.waysOf(pairs)) this.ways.narrow(way, to);
+  throttle(pairs: readonly Pair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
+    for (const route of this.routesOf(pairs)) this.routes.throttle(route, to);
   }
 
   isBlocked(fromHost: string, toHost: string): boolean {
-    return this.ways.of(fromHost, toHost).cuts > 0;
+    return this.routes.of(fromHost, toHost).cuts > 0;
   }
 
   forget(connection: Connection): void {
@@ -213,7 +213,7 @@ export class VirtualNetwork {
   /** The result of connecting to `address` now. */
   probe(fromHost: string, address: string): Listener | 'refused' | 'silent' {
     const listener = this.listeners.get(address);
-    if (listener === undefined) return this.darkAddresses.has(address) ? 'silent' : 'refused';
+    if (listener === undefined) return this.unpoweredAddresses.has(address) ? 'silent' : 'refused';
     const { hostName, process } = listener;
     const cut = this.isBlocked(fromHost, hostName) || this.isBlocked(hostName, fromHost);
     return cut || process.state !== 'running' ? 'silent' : listener;
@@ -239,15 +239,15 @@ export class VirtualNetwork {
     return connection;
   }
 
-  private waysOf(pairs: readonly Pair[]): WayState[] {
-    return pairs.map(([from, to]) => this.ways.of(from, to));
+  private routesOf(pairs: readonly Pair[]): RouteState[] {
+    return pairs.map(([from, to]) => this.routes.of(from, to));
   }
 
   /** The connections that use one of the routes in either direction, in creation order. */
   private connectionsOver(pairs: readonly Pair[]): Connection[] {
-    const ways = new Set(pairs.map(([from, to]) => `${from}>${to}`));
+    const routes = new Set(pairs.map(([from, to]) => `${from}>${to}`));
     return [...this.connections].filter(({ ends: [a, b] }) => {
-      return ways.has(`${a.hostName}>${b.hostName}`) || ways.has(`${b.hostName}>${a.hostName}`);
+      return routes.has(`${a.hostName}>${b.hostName}`) || routes.has(`${b.hostName}>${a.hostName}`);
     });
   }
 }

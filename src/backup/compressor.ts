@@ -1,0 +1,62 @@
+// Compresses the frames of a backup. It runs in the process that writes the file, on the thread pool, so the
+// node that reads the store spends no CPU on it.
+
+import { deflateRaw } from 'node:zlib';
+import { FrameWriter, type Frame } from './frames.js';
+
+/** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
+const bodyBytesMin = 256;
+/** After this many incompressible frames in a row, only one frame in this many is tried. */
+const incompressibleMax = 16;
+/**
+ * Frames being deflated while the next is read. With that one they use three of the four pool threads,
+ * leaving one for writes.
+ */
+const aheadMax = 2;
+
+interface PendingFrame {
+  readonly frame: Frame;
+  /** The deflated body; `undefined` if compression is skipped. */
+  readonly compressed: Promise<Uint8Array> | undefined;
+}
+
+export class BackupCompressor {
+  private readonly writer = new FrameWriter();
+  private readonly pending: PendingFrame[] = [];
+  private incompressibleCount = 0;
+
+  /**
+   * Takes the next frame, whose bytes must not change afterwards, and returns the next bytes of the file. Up
+   * to two frames are held back, and the last frame flushes them. Calls must not overlap.
+   */
+  async pack(frame: Frame): Promise<Uint8Array[]> {
+    const { kind, packing, body, number } = frame;
+    const isSkipped = this.incompressibleCount >= incompressibleMax && number % incompressibleMax !== 0;
+    const isTried = kind === 'versions' && packing === 'plain' && body.length >= bodyBytesMin && !isSkipped;
+    const compressed = isTried ? deflated(body) : undefined;
+    // A failure surfaces when this frame is awaited, which may never happen.
+    compressed?.catch(() => undefined);
+    this.pending.push({ frame, compressed });
+    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? aheadMax : 0));
+    const packed: Uint8Array[] = [];
+    for (const due of this.pending.splice(0, dueCount))
+      packed.push(this.write(due.frame, await due.compressed));
+    return packed;
+  }
+
+  private write({ kind, packing, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
+    if (compressed === undefined) return this.writer.write(kind, body, packing);
+    const isWorthIt = compressed.length < (body.length * 7) / 8;
+    this.incompressibleCount = isWorthIt ? 0 : this.incompressibleCount + 1;
+    return isWorthIt ? this.writer.write(kind, compressed, 'deflated') : this.writer.write(kind, body);
+  }
+}
+
+function deflated(body: Uint8Array): Promise<Uint8Array> {
+  // The fastest level: twice the CPU time would save only a tenth. Each chunk costs a round trip to the
+  // thread pool.
+  const options = { level: 1, chunkSize: body.length };
+  return new Promise((resolve, reject) => {
+    deflateRaw(body, options, (error, compressed) => (error === null ? resolve(compressed) : reject(error)));
+  });
+}

@@ -1,0 +1,43 @@
+// File names in a certificate directory. `kvorum cert` writes these files, and nodes read them.
+
+import { join } from 'node:path';
+import type { Identity } from '../base/env.js';
+
+/** Relative to the cluster file, unless that file or a flag names another directory. */
+export const defaultCertDirectory = 'certs';
+
+/** The files shared by all nodes and users. */
+export interface CommonFiles {
+  /** The trusted CA certificates. */
+  readonly authorities: string;
+  /** The private key of the signing CA. */
+  readonly authorityKey: string;
+  /** The private key of the next CA during a rotation. */
+  readonly nextKey: string;
+  /** The deny list (deny-list.ts). */
+  readonly denied: string;
+}
+
+export function commonFiles(directory: string): CommonFiles {
+  return {
+    authorities: join(directory, 'ca.crt'),
+    authorityKey: join(directory, 'ca.key'),
+    nextKey: join(directory, 'ca-next.key'),
+    denied: join(directory, 'denied'),
+  };
+}
+
+/** The files of one node or user. */
+export interface IdentityFiles {
+  readonly key: string;
+  readonly certificate: string;
+  readonly request: string;
+}
+
+export function identityFiles(
+  directory: string,
+  { kind, name }: Pick<Identity, 'kind' | 'name'>,
+): IdentityFiles {
+  const path = join(directory, `${kind}-${name}`);
+  return { key: `${path}.key`, certificate: `${path}.crt`, request: `${path}.request` };
+}

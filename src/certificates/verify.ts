@@ -1,0 +1,176 @@
+// Verifies a peer's certificate after OpenSSL has checked its signatures, dates and purpose: extracts its
+// identity and applies the key rules and the deny list. A certificate without an unambiguous identity is
+// rejected. Names are read from the DER bytes, never from their text form.
+
+import { createHash, type KeyObject, type X509Certificate } from 'node:crypto';
+import type { Identity } from '../base/env.js';
+import { KvorumError } from '../base/errors.js';
+import { buildPeerChain, type Chain } from './chain.js';
+import { allowsPurpose } from './constraints.js';
+import { identityAt, identityOfUri, identityScheme, uriOf } from './identity.js';
+import { isSelfIssued, oneLine, subjectNamesOf } from './x509.js';
+
+export interface IdentityRules {
+  /** The name of the cluster. */
+  readonly cluster: string;
+  /** Maps lower-case DNS names to `node/<id>` or `user/<name>`, for certificates without a kvorum URI. */
+  readonly names: ReadonlyMap<string, string>;
+  /** The deny list: URIs, and SHA-256 fingerprints of certificates and keys. */
+  readonly denied: ReadonlySet<string>;
+}
+
+/** Includes the leaf and the root. */
+const chainLengthMax = 5;
+const rsaBitsMin = 2_048;
+const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
+const describedCharactersMax = 120;
+
+/**
+ * Returns the certificate's identity. If `rules` deny anything, `chain` must include the trusted CAs; the
+ * default has only what the peer presented. Throws `IDENTITY`, or `DENIED` if the certificate or one of its
+ * CAs is on the deny list. The error names the failed rule, the subject, the issuer and the expiry.
+ */
+export function verifyCertificate(
+  leaf: X509Certificate,
+  rules: IdentityRules,
+  chain: Chain = buildPeerChain(leaf, []),
+): Identity {
+  const reject = (rule: string): KvorumError => certificateRejection(leaf, rule);
+  const deny = (what: string): KvorumError => certificateRejection(leaf, `${what} is denied`, 'DENIED');
+  // The root counts even if it is not known here.
+  const isComplete = chain.isTrusted || chain.path.some(isSelfIssued);
+  if (chain.path.length + (isComplete ? 0 : 1) > chainLengthMax) {
+    throw reject(`its chain is longer than ${chainLengthMax}`);
+  }
+  for (const one of [leaf, ...chain.issuers]) {
+    const caLabel = one === leaf ? undefined : `its CA (${sanitize(one.subject)})`;
+    const key = publicKeyOf(one);
+    if (key === undefined) throw reject('its key cannot be read');
+    const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : weaknessOf(key);
+    if (fault !== undefined)
+      throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
+    if (rules.denied.size === 0) continue;
+    if (rules.denied.has(fingerprintOf(one))) throw deny(caLabel ?? 'its fingerprint');
+    if (rules.denied.has(keyFingerprintOf(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
+  }
+  if (leaf.ca) throw reject('it is a CA certificate');
+  const identity = identityIn(leaf, rules);
+  if (identity.cluster !== rules.cluster) {
+    throw reject(`it belongs to the cluster ${identity.cluster}, not ${rules.cluster}`);
+  }
+  if (rules.denied.has(uriOf(identity))) throw deny(uriOf(identity));
+  if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
+    throw reject(
+      'a user certificate must not be usable by a server: its extended key usage must be clientAuth without serverAuth',
+    );
+  }
+  return identity;
+}
+
+/** The key type of a root in the CA file is the operator's choice. */
+function isUnsentRoot(ca: X509Certificate, { presented }: Chain): boolean {
+  return isSelfIssued(ca) && !presented.some((one) => one.fingerprint256 === ca.fingerprint256);
+}
+
+const untrusted = 'its CA is not trusted here';
+const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
+/** Descriptions of OpenSSL's chain verification errors. */
+const chainFaults: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'it has expired, or its CA has',
+  CERT_NOT_YET_VALID: 'it is not valid yet, by the clock of this machine',
+  INVALID_PURPOSE: 'its key usage does not allow this side of a connection',
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
+  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: incomplete,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: incomplete,
+  CERT_SIGNATURE_FAILURE: `${untrusted}: the trusted CA of that name has another key`,
+  UNSPECIFIED: 'OpenSSL rejects its chain, for example for a name constraint: openssl verify gives the cause',
+};
+
+/** Describes an OpenSSL verification error, for the `rule` argument of `certificateRejection`. */
+export function chainFaultOf(code: string): string {
+  return chainFaults[code] ?? code.toLowerCase().replaceAll('_', ' ');
+}
+
+/** The error for a rejected certificate. `certificate` is `undefined` if none was presented. */
+export function certificateRejection(
+  certificate: X509Certificate | undefined,
+  rule: string,
+  code: 'IDENTITY' | 'DENIED' = 'IDENTITY',
+): KvorumError {
+  if (certificate === undefined) return new KvorumError('IDENTITY', `no certificate was presented: ${rule}`);
+  const { subject, issuer, validTo } = certificate;
+  const description = `${sanitize(subject)}, issued by ${sanitize(issuer)}, valid until ${validTo}`;
+  // The rule comes first, because the log truncates text that unauthenticated peers can influence.
+  return new KvorumError(code, `${rule}; certificate: ${description}`);
+}
+
+/** SHA-256, 64 hexadecimal digits in lower case. */
+export function fingerprintOf({ fingerprint256 }: X509Certificate): string {
+  return fingerprint256.replaceAll(':', '').toLowerCase();
+}
+
+/**
+ * The fingerprint of the public key (SubjectPublicKeyInfo), shared by all its certificates. Formatted like
+ * `fingerprintOf`.
+ */
+export function keyFingerprintOf(key: KeyObject): string {
+  const bytes = key.export({ type: 'spki', format: 'der' });
+  return createHash('sha256').update(bytes).digest('hex');
+}
+
+/** `undefined` for a key that OpenSSL cannot parse, which it reports only on this access. */
+function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
+  try {
+    return certificate.publicKey;
+  } catch {
+    return undefined;
+  }
+}
+
+function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): Identity {
+  const { uris, hosts } = subjectNamesOf(leaf);
+  const kvorumUris = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
+  if (kvorumUris.length > 1) {
+    throw certificateRejection(
+      leaf,
+      `it has ${kvorumUris.length} ${identityScheme} URIs, but only one is allowed`,
+    );
+  }
+  const [uri] = kvorumUris;
+  if (uri !== undefined) {
+    const identity = identityOfUri(uri);
+    if (identity === undefined)
+      throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
+    return identity;
+  }
+  const mapped = new Set(hosts.flatMap((host) => names.get(host) ?? []));
+  const [path] = mapped;
+  const identity = path === undefined ? undefined : identityAt(cluster, path);
+  if (identity !== undefined && mapped.size === 1) return identity;
+  throw certificateRejection(
+    leaf,
+    mapped.size > 1
+      ? 'its DNS names map to several identities: give it one kvorum:// URI, or only one DNS name listed in tls.names'
+      : 'it has no kvorum:// URI to identify it: give it one, or one DNS name listed in tls.names',
+  );
+}
+
+/** Why the key is unacceptable; `undefined` if it is strong enough. */
+export function weaknessOf(key: KeyObject): string | undefined {
+  const { asymmetricKeyType: kind = 'unknown', asymmetricKeyDetails: details } = key;
+  if (kind.startsWith('ed')) return undefined;
+  if (kind === 'ec')
+    return curves.has(details?.namedCurve ?? '')
+      ? undefined
+      : `its curve is ${details?.namedCurve}, which is not supported`;
+  if (!kind.startsWith('rsa')) return `${kind} keys are not supported`;
+  const bits = details?.modulusLength ?? 0;
+  return bits >= rsaBitsMin ? undefined : `a key of ${bits} bits is below the minimum of ${rsaBitsMin}`;
+}
+
+/** Sanitizes an untrusted name for a message: one line, no control characters, bounded length. */
+function sanitize(name: string): string {
+  return oneLine(name).replace(/\p{C}/gu, '?').slice(0, describedCharactersMax);
+}

@@ -1,0 +1,170 @@
+// Measures the coverage of a run, because a pass means little if few operations or faults occurred. The
+// required minimums follow from the run's duration and plan. It checks no guarantee. Pure.
+
+import { statsOf, type ChaosStats } from './report/stats.js';
+import {
+  analyzeLeadership,
+  type LeaderChange,
+  type LeaderGap,
+  type LeadershipAnalysis,
+} from './leadership.js';
+import { Obstacles } from './fault-attribution.js';
+import { faultKinds, type PlannedFault } from './plan.js';
+import { operationsPerSecond, type ChaosEvidence } from './run.js';
+import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from './format.js';
+
+/** A count and its required minimum. */
+export interface Measure {
+  readonly name: 'writes' | 'reads' | 'faults' | 'leader changes';
+  readonly found: number;
+  readonly least: number;
+}
+
+export interface NodeCoverage {
+  readonly id: string;
+  /** The number of faults on this node or its peer links. */
+  readonly faults: number;
+  /** How long it did not respond during a fault on it, or while recovering from one. */
+  readonly heldMs: number;
+  /** How long it did not respond without a fault on it. */
+  readonly silentMs: number;
+  /** Notes about anything unusual. May be empty. */
+  readonly words: string;
+}
+
+export interface Coverage {
+  /** False if the run did too little for a pass to be meaningful. */
+  readonly isEnough: boolean;
+  /** A short summary. */
+  readonly words: string;
+  readonly measures: readonly Measure[];
+  /** The fraction of the load time that had a leader, 0 to 1. */
+  readonly ledShare: number;
+  readonly gaps: readonly LeaderGap[];
+  readonly leaderChanges: readonly LeaderChange[];
+  /** How many of them no fault explains. */
+  readonly unexplainedLeaderChanges: number;
+  readonly nodes: readonly NodeCoverage[];
+}
+
+/** The required fraction of the nominal request rate, of which half are writes. */
+const acknowledgedShareMin = 1 / 50;
+/** The required fraction of planned faults. Some are skipped because no node is available. */
+const faultsShareMin = 1 / 2;
+/**
+ * The required leader changes per fault that kills or stops the leader. There may be no leader at that
+ * moment.
+ */
+const changesShareMin = 1 / 4;
+
+export function coverageOf(evidence: ChaosEvidence): Coverage {
+  const stats = statsOf(evidence);
+  const leadership = analyzeLeadership(evidence);
+  const { changes, gaps, ledShare } = leadership;
+  const measures = measuresOf(evidence, stats, changes.length);
+  const missed = measures.filter(({ found, least }) => found < least);
+  return {
+    isEnough: missed.length === 0,
+    words:
+      missed.length === 0
+        ? describeEnough(stats, leadership)
+        : describeShortfall(missed, stats, leadership, evidence),
+    measures,
+    ledShare: Math.round(ledShare * 1_000) / 1_000,
+    gaps,
+    leaderChanges: changes,
+    unexplainedLeaderChanges: unexplainedOf(leadership).length,
+    nodes: nodesOf(evidence),
+  };
+}
+
+function unexplainedOf({ changes }: LeadershipAnalysis): readonly LeaderChange[] {
+  return changes.filter(({ faults }) => faults.length === 0);
+}
+
+function measuresOf(
+  { plan, loadFromNs, loadToNs }: ChaosEvidence,
+  stats: ChaosStats,
+  changes: number,
+): Measure[] {
+  // An interrupted run is measured against its actual duration.
+  const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
+  const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
+  const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (operationsPerSecond / 2) * acknowledgedShareMin));
+  const endsLeader = ({ kind, scope }: PlannedFault): boolean =>
+    scope === 'leader' && faultKinds[kind].holds === 'process' && kind !== 'pause';
+  return [
+    { name: 'writes', found: stats.acknowledgedWrites, least: half },
+    { name: 'reads', found: stats.acknowledgedReads, least: half },
+    { name: 'faults', found: stats.faultsDone, least: Math.floor(due.length * faultsShareMin) },
+    {
+      name: 'leader changes',
+      found: changes,
+      least: Math.floor(due.filter(endsLeader).length * changesShareMin),
+    },
+  ];
+}
+
+// ---- descriptions
+
+function describeEnough(stats: ChaosStats, leadership: LeadershipAnalysis): string {
+  const writes = formatCount(stats.acknowledgedWrites, 'write');
+  const reads = formatCount(stats.acknowledgedReads, 'read');
+  return `Enough was tested: ${writes} and ${reads} acknowledged, ${describeChanges(leadership)}.`;
+}
+
+function describeChanges(leadership: LeadershipAnalysis): string {
+  const count = leadership.changes.length;
+  const unexplained = unexplainedOf(leadership).length;
+  const changes = formatCount(count, 'leader change');
+  if (count === 0) return changes;
+  if (unexplained === 0) return `${changes}, ${count === 1 ? '' : 'each '}explained by a fault`;
+  return `${changes}, ${formatNumber(unexplained)} not explained by a fault`;
+}
+
+function describeShortfall(
+  missed: readonly Measure[],
+  stats: ChaosStats,
+  { gaps, ledShare }: LeadershipAnalysis,
+  { loadFromNs }: ChaosEvidence,
+): string {
+  const facts = missed.map(
+    ({ name, found, least }) => `${formatNumber(found)} ${name} (minimum ${formatNumber(least)})`,
+  );
+  const [longest] = [...gaps].sort((a, b) => b.toNs - b.fromNs - (a.toNs - a.fromNs));
+  let why = `The median latency was ${formatDuration(stats.latencyMsP50)}.`;
+  if (longest !== undefined && ledShare < 1 / 2) {
+    const { fromNs, toNs, reason } = longest;
+    const when = `began at ${formatRunTime((fromNs - loadFromNs) / 1e6)} and lasted ${formatDuration((toNs - fromNs) / 1e6)}`;
+    why = `There was no leader for ${formatPercent(1 - ledShare)} of the time. The longest gap ${when}: ${reason}.`;
+  }
+  return `Too little was tested to rely on the result: ${facts.join(', ')}. ${why}`;
+}
+
+/** A shorter silence is just one late status response. */
+const silentMsMin = 1_000;
+
+function nodesOf(evidence: ChaosEvidence): NodeCoverage[] {
+  const { faults, loadFromNs, loadToNs } = evidence;
+  const obstacles = new Obstacles(evidence);
+  const done = faults.filter((fault) => fault.done === 'done');
+  return obstacles.nodes.map((id) => {
+    const own = done.filter(
+      ({ nodes, pairs }) => nodes.includes(id) || pairs.some((pair) => pair.includes(id)),
+    );
+    const { heldNs, freeNs } = obstacles.silence(id, loadFromNs, loadToNs);
+    const [heldMs, silentMs] = [heldNs, freeNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
+    const description: string[] = [];
+    if (own.length === 0) {
+      description.push(
+        `none of ${formatCount(done.length, 'fault')} hit this node (targets are chosen at random)`,
+      );
+    }
+    if (silentMs >= silentMsMin) {
+      description.push(
+        `it did not respond for ${formatDuration(silentMs)} with no fault on it, which suggests an overloaded machine`,
+      );
+    }
+    return { id, faults: own.length, heldMs, silentMs, words: description.join('; ') };
+  });
+}

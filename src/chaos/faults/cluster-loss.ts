@@ -1,0 +1,64 @@
+// The two disaster faults: under load, the cluster loses all its machines or its majority, permanently. It
+// restarts at the same addresses from a backup taken seconds earlier, or from a survivor's data.
+//
+// The restored cluster must not start until every lease of the old one has expired, because a lock holder
+// relies on its lock until then or until it reaches the new cluster.
+
+import { pause, type RunClock } from '../clock.js';
+import type { NodeControl } from '../control.js';
+import { leaseTtlMsMax } from '../load/lock-holder.js';
+import { formatCount } from '../format.js';
+
+export interface Loss {
+  /** The last revision of the backup that was restored. */
+  readonly revision: number;
+  /** When the last node was destroyed, in nanoseconds since the run began. */
+  readonly lostNs: number;
+}
+
+export interface LossContext {
+  readonly control: NodeControl;
+  readonly clock: RunClock;
+  readonly signal: AbortSignal;
+  /** Called when the last node is destroyed. */
+  onLoss(loss: Loss): void;
+}
+
+/**
+ * How long the fault waits for the restore. The nodes keep trying afterwards, and the end of the run checks
+ * that they succeeded.
+ */
+const restoreMsMax = 60_000;
+
+/** Returns a description, or `undefined` if the run ended before a backup was saved. */
+export async function loseEverything(context: LossContext, afterMs: number): Promise<string | undefined> {
+  const { control, signal } = context;
+  const revision = await control.saveBackup(signal);
+  await pause(afterMs, signal);
+  if (revision === undefined || signal.aborted) return undefined;
+  await restoreCluster(context, revision);
+  const nodes = formatCount(control.nodes.length, 'node');
+  return `${nodes} lost with all data; cluster restored from a backup at revision ${revision}`;
+}
+
+/**
+ * Like `loseEverything`, but restores from one of `survivors`, a minority. They must have been following the
+ * leader, or the uncommitted entries of a deposed leader would be restored as if committed.
+ */
+export async function loseMajority(context: LossContext, survivors: readonly string[]): Promise<string> {
+  const { control } = context;
+  const { nodeId, revision } = await control.rescue(survivors);
+  await restoreCluster(context, revision);
+  const lost = control.nodes.filter(({ id }) => !survivors.includes(id)).map(({ id }) => id);
+  return `${lost.join(', ')} lost permanently; cluster restored from the data of ${nodeId} at revision ${revision}`;
+}
+
+async function restoreCluster(
+  { control, clock, signal, onLoss }: LossContext,
+  revision: number,
+): Promise<void> {
+  await control.destroyAll();
+  onLoss({ revision, lostNs: clock.nowNs() });
+  await pause(leaseTtlMsMax, signal);
+  await Promise.race([control.restore(), pause(restoreMsMax, signal)]);
+}

@@ -1,0 +1,35 @@
+// Formats numbers and durations for the report, the CLI summary and messages. Pure.
+
+/** `12,345`. */
+export function formatNumber(value: number): string {
+  return Math.round(value)
+    .toString()
+    .replace(/\B(?=(\d{3})+$)/g, ',');
+}
+
+/** Formats a duration: `820 ms`, `4.2 s`, `3 min 20 s`. */
+export function formatDuration(milliseconds: number): string {
+  if (milliseconds < 0.995) return `${Math.round(milliseconds * 1_000)} µs`;
+  if (milliseconds < 9.95) return `${milliseconds.toFixed(1)} ms`;
+  if (milliseconds < 999.5) return `${Math.round(milliseconds)} ms`;
+  if (milliseconds < 59_950) return `${(milliseconds / 1_000).toFixed(1)} s`;
+  const seconds = Math.round(milliseconds / 1_000);
+  const rest = seconds % 60 === 0 ? '' : ` ${seconds % 60} s`;
+  return `${Math.floor(seconds / 60)} min${rest}`;
+}
+
+/** Formats a time within the run: `0:07`, `12:30`. */
+export function formatRunTime(milliseconds: number): string {
+  const seconds = Math.max(0, Math.floor(milliseconds / 1_000));
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+}
+
+/** Formats a count with its noun: `1 fault`, `3 faults`. */
+export function formatCount(count: number, one: string, many = `${one}s`): string {
+  return `${formatNumber(count)} ${count === 1 ? one : many}`;
+}
+
+/** Formats a fraction from 0 to 1: `42 %`. */
+export function formatPercent(share: number): string {
+  return `${Math.round(share * 100)} %`;
+}

@@ -1,0 +1,102 @@
+// Checks the records of the run's lock holders: no two held the lock at the same time, and no write with a
+// stale fencing token was applied. The simulator uses the same rules. Pure.
+
+import { assertNever } from '../base/assert.js';
+import { findEarlyLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';
+import type { HistoryOutcome } from '../sim/history/file.js';
+
+/** Times are nanoseconds since the run began. */
+export type LockRecord =
+  | {
+      readonly kind: 'held';
+      readonly c: string;
+      readonly token: number;
+      /** `from` is when the client acquired the lock, and `until` when it last confirmed that it held it. */
+      readonly from: number;
+      readonly until: number;
+      /** An upper bound on the leases it used to acquire the lock. */
+      readonly tries: number;
+      /** True if the cluster acknowledged the release. */
+      readonly released: boolean;
+      /** True if it won an election on the lock's name. Candidates and lock waiters share one queue. */
+      readonly isElected: boolean;
+    }
+  /** The client gave up or was rejected. */
+  | { readonly kind: 'missed'; readonly c: string; readonly tries: number }
+  | {
+      readonly kind: 'write';
+      readonly c: string;
+      readonly token: number;
+      readonly out: HistoryOutcome['st'];
+      /** The revision of an acknowledged write. */
+      readonly rev?: number;
+    };
+
+type Acquisition = Extract<LockRecord, { readonly kind: 'held' }>;
+type Write = Extract<LockRecord, { readonly kind: 'write' }>;
+
+export interface LockCheckResult {
+  /** One message per violation. */
+  readonly problems: readonly string[];
+  /** The number of acquisitions. */
+  readonly acquisitions: number;
+  /** How many of the acquisitions were elections. */
+  readonly elections: number;
+  readonly writes: number;
+  /** Guarded writes that were rejected. */
+  readonly refused: number;
+}
+
+export function checkLockRecords(records: readonly LockRecord[]): LockCheckResult {
+  const problems: string[] = [];
+  const held = records.filter((record): record is Acquisition => record.kind === 'held');
+  const inOrder = [...held].sort((a, b) => a.token - b.token);
+  const handovers = inOrder.flatMap((previous, at) => {
+    const next = inOrder[at + 1];
+    return next === undefined ? [] : [{ previous, next, validUntilNs: previous.until, lostAtNs: next.from }];
+  });
+  for (const { previous, next, earlyMs } of findEarlyLosses(handovers)) {
+    problems.push(
+      `${next.c} acquired the lock with token ${next.token} while ${previous.c} held it for another ${earlyMs} ms`,
+    );
+  }
+  const writes = records.filter((record): record is Write => record.kind === 'write');
+  const done = writes.flatMap(({ c, token, rev }) =>
+    rev === undefined ? [] : [{ c, token, revision: rev }],
+  );
+  for (const { c, token, revision, holder } of findStaleWrites(done)) {
+    problems.push(
+      `${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`,
+    );
+  }
+  const refused = writes.filter(({ out }) => out === 'fail').length;
+  const elections = held.filter(({ isElected }) => isElected).length;
+  return { problems, acquisitions: held.length, elections, writes: done.length, refused };
+}
+
+/** Lower and upper bounds on the number of revisions that these records created. */
+export function lockRevisionBounds(records: readonly LockRecord[]): {
+  readonly least: number;
+  readonly most: number;
+} {
+  let [least, most] = [0, 0];
+  for (const record of records) {
+    switch (record.kind) {
+      case 'held':
+        // One revision creates the waiter key and one deletes it. The deletion may still be pending.
+        least += record.released ? 2 : 1;
+        most += 2 * record.tries;
+        break;
+      case 'missed':
+        most += 2 * record.tries;
+        break;
+      case 'write':
+        least += record.out === 'ok' ? 1 : 0;
+        most += record.out === 'fail' ? 0 : 1;
+        break;
+      default:
+        assertNever(record);
+    }
+  }
+  return { least, most };
+}

@@ -1,0 +1,65 @@
+// Renders the report's coverage section: actual and required counts, the reasons for leader changes and
+// leaderless periods, and notes on each node.
+
+import type { LeaderChange, LeaderGap } from '../leadership.js';
+import type { Measure, Coverage, NodeCoverage } from '../coverage.js';
+import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from '../format.js';
+import type { ChaosStats } from './stats.js';
+import { escapeHtml } from './html.js';
+
+/** `loadFromNs` is shown as 0:00. */
+export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: number): string {
+  const at = (ns: number): string => formatRunTime((ns - loadFromNs) / 1e6);
+  const { leaderChanges, gaps, nodes, ledShare, measures } = tested;
+  const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
+  const explained = leaderChanges.filter(({ faults }) => faults.length > 0);
+  const change = ({ atNs, from, to, reason }: LeaderChange): string =>
+    row(`${at(atNs)} ${from} → ${to}`, reason);
+  const gap = ({ fromNs, toNs, reason }: LeaderGap): string =>
+    row(`${at(fromNs)} for ${formatDuration((toNs - fromNs) / 1e6)}`, reason);
+  return `<section aria-label="How much was tested"><h2>How much was tested</h2>
+<ul class="checks">${[
+    ...measures.map(renderMeasure),
+    row('acknowledged operations', kindsOf(stats)),
+    row('contention', contentionOf(stats)),
+    row('had a leader', `${formatPercent(ledShare)} of the time`),
+    ...nodes.map(renderNode),
+  ].join('\n')}</ul>
+${list('Leader changes not explained by a fault', unexplained.map(change), 'open')}
+${list('Leader changes caused by faults', explained.map(change))}
+${list('Periods without a leader', gaps.map(gap))}</section>`;
+}
+
+function renderMeasure({ name, found, least }: Measure): string {
+  const isEnough = found >= least;
+  const minimumNote =
+    least === 0 ? '' : `; at least ${formatNumber(least)} expected for this duration and plan`;
+  const description = `${formatNumber(found)}${minimumNote}`;
+  return row(name, description, isEnough ? 'holds' : 'undecided', isEnough ? '✓' : '–');
+}
+
+function renderNode({ id, faults, heldMs, words: description }: NodeCoverage): string {
+  const held = heldMs === 0 ? '' : `, which made it unresponsive for ${formatDuration(heldMs)}`;
+  const about = `${formatCount(faults, 'fault')} on this node or its links${held}`;
+  return row(id, description === '' ? about : `${about}; ${description}`);
+}
+
+function kindsOf({ acknowledgedByKind }: ChaosStats): string {
+  const kinds = Object.entries(acknowledgedByKind).map(([kind, count]) => `${formatNumber(count)} ${kind}`);
+  return kinds.join(', ') || 'none';
+}
+
+function contentionOf({ conflicts, unknown, carriedOver }: ChaosStats): string {
+  return `${formatCount(conflicts, 'conditional write')} failed because another client had written; ${formatCount(unknown, 'operation')} had an unknown outcome; ${formatCount(carriedOver, 'write')} succeeded across a leader change`;
+}
+
+function row(name: string, description: string, type = '', sign = ''): string {
+  const mark = sign === '' ? '' : `<span>${sign}</span>`;
+  return `<li class="${type}"><b>${mark}${escapeHtml(name)}</b><p>${escapeHtml(description)}</p></li>`;
+}
+
+function list(title: string, rows: readonly string[], state: 'open' | '' = ''): string {
+  if (rows.length === 0) return '';
+  return `<details ${state}><summary>${escapeHtml(title)}: ${rows.length}</summary>
+<ul class="checks">${rows.join('\n')}</ul></details>`;
+}

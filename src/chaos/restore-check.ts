@@ -1,0 +1,125 @@
+// Splits the history of a run in which the cluster was lost and restored from a backup while clients kept
+// working. The part before the loss gets the usual checks. After the restore, every write up to the backup's
+// revision must exist once, every later one must be gone, and new operations must continue that history.
+// Pure.
+
+import { revisionsRaisedByMin, secondRevisions } from '../kv/backup/writer.js';
+import type { HistoryOperation } from '../sim/history/file.js';
+import type { Loss } from './faults/cluster-loss.js';
+import type { OrderRecord } from './order-check.js';
+import { isEffectiveWrite } from './report/stats.js';
+
+export interface SplitHistory {
+  /** The history of the lost cluster. */
+  readonly first: readonly HistoryOperation[];
+  /**
+   * The history of the restored cluster: the operations in the backup, with shifted revisions, and all later
+   * ones.
+   */
+  readonly second: readonly HistoryOperation[];
+  /**
+   * The numbers of acknowledged writes that the restored cluster must have (`kept`) and must not have
+   * (`gone`).
+   */
+  readonly kept: number;
+  readonly gone: number;
+  /**
+   * An operation that returned before this time is covered by the backup, even if its response has no
+   * revision.
+   */
+  readonly horizonNs: number;
+}
+
+export function splitAtRestore(operations: readonly HistoryOperation[], loss: Loss): SplitHistory {
+  const horizonNs = horizonOf(operations, loss.revision);
+  const shift = revisionShiftOf(operations, loss.revision);
+  const first: HistoryOperation[] = [];
+  const second: HistoryOperation[] = [];
+  let [kept, gone] = [0, 0];
+  for (const operation of operations) {
+    const { call, ret, out } = operation;
+    const isOfFirst = call < loss.lostNs;
+    // The response reveals nothing, and the operation may have been applied before the backup.
+    if (out.st === 'unknown' || (out.st === 'fail' && out.v === undefined)) {
+      if (isOfFirst) first.push(operation);
+      second.push(operation);
+      continue;
+    }
+    const revision = out.rev ?? out.mod;
+    if (revision === undefined) {
+      if (!isOfFirst) second.push(operation);
+      // The operation spans the loss, so either cluster may have responded.
+      if (ret === null || ret > loss.lostNs) continue;
+      first.push(operation);
+      if (ret < horizonNs) second.push(operation);
+    } else if (revision > revisionsRaisedByMin) {
+      if (!expectsLostRevision(operation)) second.push(operation);
+    } else {
+      first.push(operation);
+      const isKept = revision <= loss.revision;
+      if (isKept) second.push(shiftRevisions(operation, shift));
+      if (!isEffectiveWrite(operation)) continue;
+      if (isKept) kept++;
+      else gone++;
+    }
+  }
+  return { first, second, kept, gone, horizonNs };
+}
+
+/** Marks the orders from just before the loss as unknown, because the backup may not contain them. */
+export function ordersAfter(
+  orders: readonly OrderRecord[],
+  { lostNs }: Loss,
+  horizonNs: number,
+): OrderRecord[] {
+  return orders.map((order) => {
+    const isOpen = order.call < lostNs && order.ret >= horizonNs;
+    return isOpen && order.op !== 'look' && order.out === 'done' ? { ...order, out: 'unknown' } : order;
+  });
+}
+
+/**
+ * The call time of the last write in the backup. An operation that returned earlier cannot have seen a later
+ * state.
+ */
+function horizonOf(operations: readonly HistoryOperation[], revision: number): number {
+  let horizonNs = 0;
+  for (const operation of operations) {
+    const isIn = isEffectiveWrite(operation) && (operation.out.rev ?? Infinity) <= revision;
+    if (isIn) horizonNs = Math.max(horizonNs, operation.call);
+  }
+  return horizonNs;
+}
+
+/**
+ * The amount by which the restore shifted revisions, derived from the restored cluster's first response,
+ * whose revision is close to the backup's.
+ */
+function revisionShiftOf(operations: readonly HistoryOperation[], savedRevision: number): number {
+  for (const { out } of operations) {
+    const revision = out.rev ?? out.mod ?? 0;
+    if (revision <= revisionsRaisedByMin) continue;
+    return Math.round((revision - savedRevision) / secondRevisions) * secondRevisions;
+  }
+  return revisionsRaisedByMin;
+}
+
+function shiftRevisions(operation: HistoryOperation, shift: number): HistoryOperation {
+  const { rev, mod, ...out } = operation.out;
+  return {
+    ...operation,
+    out: {
+      ...out,
+      ...(rev === undefined ? {} : { rev: rev + shift }),
+      ...(mod === undefined ? {} : { mod: mod + shift }),
+    },
+  };
+}
+
+/**
+ * Whether a compare-and-swap found the expected value but failed because its revision came from the lost
+ * cluster.
+ */
+function expectsLostRevision({ op, exp, out }: HistoryOperation): boolean {
+  return op === 'cas' && out.st === 'fail' && exp !== null && out.v === exp;
+}

@@ -1,0 +1,122 @@
+// Checks the events that watchers received: each change once and in order, including every acknowledged write
+// outside compacted ranges. Pure.
+
+import { assertNever } from '../base/assert.js';
+import type { HistoryOperation } from '../sim/history/file.js';
+
+/** The records of one watcher, `c`, are in delivery order. */
+export type WatcherRecord =
+  /** The watch started after this revision. */
+  | { readonly kind: 'begun'; readonly c: string; readonly rev: number }
+  | {
+      readonly kind: 'change';
+      readonly c: string;
+      readonly rev: number;
+      readonly k: string;
+      /** `null` for a deletion. */
+      readonly v: string | null;
+      /** Nanoseconds since the run began. */
+      readonly at: number;
+    }
+  /** History was compacted, and the watcher received the state at this revision instead (resync). */
+  | { readonly kind: 'gone'; readonly c: string; readonly rev: number }
+  /** The watcher stopped, having received everything up to this revision. */
+  | { readonly kind: 'ended'; readonly c: string; readonly rev: number };
+
+type Change = Extract<WatcherRecord, { readonly kind: 'change' }>;
+
+export interface WatchCheckResult {
+  /** One message per violation. */
+  readonly problems: readonly string[];
+  readonly watchers: number;
+  readonly changes: number;
+  /** The number of acknowledged writes that watchers had to receive. */
+  readonly expected: number;
+  /** The number of resyncs. */
+  readonly gone: number;
+  /** The delays from a write's acknowledgement to its delivery, ascending. */
+  readonly delaysMs: readonly number[];
+}
+
+/** `acknowledged` lists all writes of the run that changed something. */
+export function checkWatcherRecords(
+  records: readonly WatcherRecord[],
+  acknowledged: readonly HistoryOperation[],
+): WatchCheckResult {
+  const byWatcher = new Map<string, WatcherRecord[]>();
+  for (const record of records) {
+    const own = byWatcher.get(record.c);
+    if (own === undefined) byWatcher.set(record.c, [record]);
+    else own.push(record);
+  }
+  const problems: string[] = [];
+  const delaysMs: number[] = [];
+  let expected = 0;
+  for (const [c, own] of byWatcher) {
+    const history = historyOf(own);
+    for (const problem of history.problems) problems.push(`${c} ${problem}`);
+    for (const { op, k, v = null, ret, out } of acknowledged) {
+      const { rev } = out;
+      if (rev === undefined || !history.covers(rev)) continue;
+      expected++;
+      const change = history.changes.get(`${rev} ${k}`);
+      if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
+      else if (change.v !== v)
+        problems.push(`${c} received value ${change.v} for ${k} at revision ${rev}, expected ${v}`);
+      else if (ret !== null) delaysMs.push(Math.max(0, change.at - ret) / 1e6);
+    }
+  }
+  return {
+    problems,
+    watchers: byWatcher.size,
+    changes: records.filter(({ kind }) => kind === 'change').length,
+    expected,
+    gone: records.filter(({ kind }) => kind === 'gone').length,
+    delaysMs: delaysMs.sort((a, b) => a - b),
+  };
+}
+
+interface WatcherHistory {
+  readonly problems: readonly string[];
+  /** By revision and key. */
+  readonly changes: ReadonlyMap<string, Change>;
+  /** Whether the watcher had to receive the events of this revision. */
+  covers(revision: number): boolean;
+}
+
+function historyOf(records: readonly WatcherRecord[]): WatcherHistory {
+  const problems: string[] = [];
+  const changes = new Map<string, Change>();
+  const gaps: { readonly after: number; readonly through: number }[] = [];
+  let begun = Infinity;
+  let deliveredThrough = 0;
+  for (const record of records) {
+    const { rev } = record;
+    switch (record.kind) {
+      case 'begun':
+        begun = rev;
+        break;
+      case 'gone':
+        gaps.push({ after: deliveredThrough, through: rev });
+        break;
+      case 'change': {
+        const name = `${rev} ${record.k}`;
+        if (changes.has(name)) problems.push(`received revision ${rev} of ${record.k} twice`);
+        else if (rev < deliveredThrough)
+          problems.push(`received revision ${rev} of ${record.k} after revision ${deliveredThrough}`);
+        changes.set(name, record);
+        break;
+      }
+      case 'ended':
+        break;
+      default:
+        assertNever(record);
+    }
+    deliveredThrough = Math.max(deliveredThrough, rev);
+  }
+  const covers = (revision: number): boolean =>
+    revision > begun &&
+    revision <= deliveredThrough &&
+    !gaps.some(({ after, through }) => revision > after && revision <= through);
+  return { problems, changes, covers };
+}

@@ -1,0 +1,87 @@
+// Writes a file atomically: to a temporary file, which is synced and then renamed. A temporary file left by
+// an earlier run is replaced. Errors include the path and the system error.
+
+import { lstat, open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { KvorumError } from '../../client/index.js';
+import { UsageError } from '../terminal/exit-codes.js';
+
+export class AtomicFile {
+  readonly #path: string;
+  readonly #handle: FileHandle;
+
+  private constructor(path: string, handle: FileHandle) {
+    this.#path = path;
+    this.#handle = handle;
+  }
+
+  /** Creates the temporary file, accessible only to its owner. Throws `UsageError` on failure. */
+  static async create(path: string): Promise<AtomicFile> {
+    // The rename would replace a device, pipe or symlink instead of writing to it.
+    if ((await lstat(path).catch(() => undefined))?.isFile() === false) {
+      throw new UsageError(
+        `cannot write ${path}: it is not a regular file; give a regular file, or - for stdout`,
+      );
+    }
+    try {
+      await rm(temporaryPathOf(path), { force: true });
+      return new AtomicFile(path, await open(temporaryPathOf(path), 'wx', 0o600));
+    } catch (error) {
+      throw new UsageError(`cannot write ${path}: ${(error as Error).message}`);
+    }
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    await this.#attempt(() => this.#handle.writeFile(bytes));
+  }
+
+  /** Syncs the file and durably renames it to its final name. */
+  async finish(): Promise<void> {
+    await this.#attempt(async () => {
+      await this.#handle.sync();
+      if (!(await this.#isOwn())) throw new Error('another process has started writing the same file');
+      await rename(temporaryPathOf(this.#path), this.#path);
+      await this.#handle.close();
+      await syncDirectory(dirname(this.#path));
+    });
+  }
+
+  /** Closes and removes the temporary file. */
+  async discard(): Promise<void> {
+    const isOwn = await this.#isOwn().catch(() => false);
+    await this.#handle.close().catch(() => undefined);
+    if (isOwn) await rm(temporaryPathOf(this.#path), { force: true });
+  }
+
+  /** Whether the temporary path still refers to this file. Another run may have replaced it. */
+  async #isOwn(): Promise<boolean> {
+    const [own, found] = await Promise.all([this.#handle.stat(), stat(temporaryPathOf(this.#path))]);
+    return own.ino === found.ino;
+  }
+
+  async #attempt(action: () => Promise<void>): Promise<void> {
+    try {
+      await action();
+    } catch (cause) {
+      const { message, code: errno } = cause as NodeJS.ErrnoException;
+      const advice = errno === 'ENOSPC' ? '; free some disk space, or write it elsewhere' : '';
+      const details = { path: this.#path, errno };
+      throw new KvorumError('DISK', `cannot write ${this.#path}: ${message}${advice}`, { details, cause });
+    }
+  }
+}
+
+function temporaryPathOf(path: string): string {
+  return `${path}.partial`;
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  // Windows cannot sync a directory.
+  if (process.platform === 'win32') return;
+  const directory = await open(path, 'r');
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}

@@ -1,0 +1,149 @@
+// Creates a cluster's certificate authority (CA) in a directory, and loads it to sign certificates.
+
+import type { KeyObject, X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readCertificates } from '../../certificates/pem.js';
+import { deniedIn } from '../../certificates/deny-list.js';
+import { commonFiles } from '../../certificates/file-names.js';
+import { isName, nameRule, uriOf } from '../../certificates/identity.js';
+import {
+  clusterOf,
+  issue,
+  createCa,
+  generateKey,
+  type SigningCa,
+  type Subject,
+  type Validity,
+} from '../../certificates/issue.js';
+import { fingerprintOf, keyFingerprintOf, weaknessOf } from '../../certificates/verify.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
+
+const dayMs = 86_400_000;
+
+/** Certificates are backdated by this much to tolerate slow clocks. */
+const backdateMs = 3_600_000;
+
+export function validFor(days: number, nowMs: number): Validity {
+  return { fromMs: nowMs - backdateMs, toMs: nowMs + days * dayMs };
+}
+
+/** A validity period that starts now and has the same length as the certificate's. */
+export function renewedValidity({ validFrom, validTo }: X509Certificate, nowMs: number): Validity {
+  const fromMs = nowMs - backdateMs;
+  return { fromMs, toMs: fromMs + Date.parse(validTo) - Date.parse(validFrom) };
+}
+
+/** Days until expiry, rounded up. Negative once the certificate has expired. */
+export function daysLeft({ validTo }: X509Certificate, nowMs: number): number {
+  const days = (Date.parse(validTo) - nowMs) / dayMs;
+  return days < 0 ? Math.floor(days) : Math.ceil(days);
+}
+
+/** Formats a date in UTC. */
+export function dayOf(time: string | number): string {
+  return new Date(time).toISOString().slice(0, 10);
+}
+
+/**
+ * Creates a cluster's CA. Throws `UsageError` if one exists. A key without a certificate was left by a crash
+ * and is not trusted anywhere yet, so it is reused.
+ */
+export function initCa(directory: string, cluster: string, days: number, nowMs: number): void {
+  const { authorities, authorityKey } = commonFiles(directory);
+  if (!isName(cluster)) {
+    throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRule}`);
+  }
+  if (existsSync(authorities)) {
+    throw new UsageError(
+      `${authorities} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder creates another one elsewhere`,
+    );
+  }
+  prepareKeyDirectory(directory);
+  if (!existsSync(authorityKey)) createFile(authorityKey, pemOf(generateKey()), 'secret');
+  const pem = createCa(cluster, readKeyFile(authorityKey), validFor(days, nowMs));
+  createFile(authorities, pem, 'open');
+}
+
+export function pemOf(key: KeyObject): string {
+  return key.export({ type: 'pkcs8', format: 'pem' }).toString();
+}
+
+/** The CAs in the directory's `ca.crt`, or none if that file is missing. */
+export function trustedIn(directory: string): X509Certificate[] {
+  const { authorities } = commonFiles(directory);
+  return existsSync(authorities) ? readCertificates(readText(authorities)) : [];
+}
+
+export function hasCa(directory: string): boolean {
+  return existsSync(commonFiles(directory).authorityKey);
+}
+
+/** The CA that signs in a directory, and the checks that it applies. */
+export class Signer {
+  readonly authority: SigningCa;
+  /** All trusted CAs, including the signing one. */
+  readonly trusted: readonly X509Certificate[];
+  /** The signing CA and, during a rotation, the other CA of the same cluster. */
+  readonly own: readonly X509Certificate[];
+  /** `undefined` if the CA was created by another tool. */
+  readonly cluster: string | undefined;
+  private readonly denied: ReadonlySet<string>;
+  private readonly deniedPath: string;
+
+  /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
+  constructor(directory: string, nowMs: number) {
+    const { authorities, authorityKey, denied } = commonFiles(directory);
+    if (!existsSync(authorityKey)) {
+      throw new UsageError(
+        `${authorityKey} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
+      );
+    }
+    if (!existsSync(authorities)) {
+      throw new UsageError(
+        `${authorities} does not exist: ${commandFor('init', directory)} creates it from ${authorityKey}`,
+      );
+    }
+    const key = readKeyFile(authorityKey);
+    this.trusted = readCertificates(readText(authorities));
+    const certificate = this.trusted.find((one) => one.checkPrivateKey(key));
+    if (certificate === undefined) {
+      throw new UsageError(
+        `${authorityKey} does not match any CA in ${authorities}: restore the correct key`,
+      );
+    }
+    if (Date.parse(certificate.validTo) < nowMs) {
+      throw new UsageError(
+        `the CA in ${authorities} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
+      );
+    }
+    this.authority = { certificate, key };
+    const cluster = clusterOf(certificate);
+    const isOwn = (one: X509Certificate): boolean =>
+      one === certificate || (cluster !== undefined && clusterOf(one) === cluster);
+    this.own = this.trusted.filter(isOwn);
+    this.cluster = cluster;
+    this.deniedPath = denied;
+    this.denied = existsSync(denied) ? deniedIn(readText(denied)) : new Set();
+  }
+
+  /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */
+  rejectionOf({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
+    const uri = uriOf(identity);
+    if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
+    if (this.denied.has(keyFingerprintOf(publicKey)))
+      return `the key of ${uri} is denied in ${this.deniedPath}`;
+    if (earlier !== undefined && this.denied.has(fingerprintOf(earlier))) {
+      return `the certificate of ${uri} is denied in ${this.deniedPath}`;
+    }
+    const weakness = weaknessOf(publicKey);
+    if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;
+    if (this.cluster === undefined || this.cluster === identity.cluster) return undefined;
+    return `${uri} belongs to a different cluster than the CA, which belongs to ${this.cluster}`;
+  }
+
+  /** Returns the certificate as PEM. */
+  sign(subject: Subject, validity: Validity): string {
+    return issue(this.authority, { ...subject, validity });
+  }
+}

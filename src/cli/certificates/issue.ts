@@ -1,0 +1,167 @@
+// Issues certificates for nodes and users. If the directory has the CA key, they are signed immediately.
+// Otherwise a key and a signing request are created, so that the key never leaves its machine.
+
+import { createPublicKey } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { readCertificates } from '../../certificates/pem.js';
+import { commonFiles, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
+import { hostOf, hostRule, hostsMax } from '../../certificates/hosts.js';
+import { isName, nameRule, uriOf } from '../../certificates/identity.js';
+import { clusterOf, generateKey, type Subject } from '../../certificates/issue.js';
+import { readRequest, createRequest } from '../../certificates/request.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { hasCa, pemOf, Signer, trustedIn, validFor } from './ca.js';
+import type { ClusterFile } from './cluster-file.js';
+import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
+
+export interface IssueOptions {
+  readonly kind: 'node' | 'user';
+  readonly names: readonly string[];
+  /** Hosts for each node, in addition to its address in the cluster file and localhost. */
+  readonly hosts: readonly string[];
+  readonly cluster: ClusterFile | undefined;
+  readonly days: number;
+}
+
+/** A certificate or signing request that was written. */
+export interface Issued {
+  readonly identity: string;
+  readonly hosts: readonly string[];
+  /** The path of the certificate or signing request. */
+  readonly file: string;
+  /** Expiry as Unix time in milliseconds, or `undefined` for a signing request. */
+  readonly endsAtMs: number | undefined;
+}
+
+/** Every node certificate includes these loopback hosts. */
+const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
+
+/**
+ * Creates certificates, or signing requests if the directory has no CA key. Throws `UsageError` or `CONFIG`
+ * before writing anything. An existing key without a certificate is reused: it was left by a crash, or its
+ * request was never signed.
+ */
+export function issueCertificates(directory: string, wanted: IssueOptions, nowMs: number): Issued[] {
+  const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
+  const cluster = clusterNameOf(directory, wanted.cluster, signer);
+  const validity = validFor(wanted.days, nowMs);
+  const plans = [...new Set(wanted.names)].map((name) => {
+    if (!isName(name))
+      throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRule}`);
+    const identity = { cluster, kind: wanted.kind, name };
+    const files = identityFiles(directory, identity);
+    checkNew(directory, name, files, signer === undefined);
+    const hasKey = existsSync(files.key);
+    const key = hasKey ? readKeyFile(files.key) : generateKey();
+    const hosts = wanted.kind === 'node' ? hostsOf(name, wanted) : [];
+    const subject = { identity, hosts, publicKey: createPublicKey(key) };
+    const rejection = signer?.rejectionOf(subject);
+    if (rejection !== undefined) throw new UsageError(rejection);
+    return { files, hasKey, key, subject };
+  });
+  prepareKeyDirectory(directory);
+  return plans.map(({ files, hasKey, key, subject }) => {
+    if (!hasKey) createFile(files.key, pemOf(key), 'secret');
+    const file = signer === undefined ? files.request : files.certificate;
+    createFile(file, signer?.sign(subject, validity) ?? createRequest(subject, key), 'open');
+    return issuedOf(subject, file, signer === undefined ? undefined : validity.toMs);
+  });
+}
+
+/**
+ * Signs requests and writes each certificate next to its request. Throws `UsageError` or `CONFIG` before
+ * writing anything. An existing certificate is replaced only by one for the same key.
+ */
+export function signRequests(
+  directory: string,
+  paths: readonly string[],
+  days: number,
+  nowMs: number,
+): Issued[] {
+  const signer = new Signer(directory, nowMs);
+  const validity = validFor(days, nowMs);
+  const plans = paths.map((path) => {
+    const subject = readRequest(readText(path));
+    const files = identityFiles(dirname(path), subject.identity);
+    // The operator chooses what to sign by file name, so the name must match the requested identity.
+    if (basename(path) !== basename(files.request)) {
+      throw new UsageError(
+        `${path} requests a certificate for ${uriOf(subject.identity)}: to sign it for that identity, rename it to ${basename(files.request)}`,
+      );
+    }
+    const existing = existsSync(files.certificate) ? readCertificates(readText(files.certificate)) : [];
+    const earlier = existing.find(({ ca }) => !ca) ?? existing[0];
+    if (earlier !== undefined && !earlier.publicKey.equals(subject.publicKey)) {
+      throw new UsageError(
+        `${files.certificate} already exists for a different key than that of ${path}: remove it if its key is no longer used`,
+      );
+    }
+    const rejection = signer.rejectionOf(subject, earlier);
+    if (rejection !== undefined) throw new UsageError(`${path} cannot be signed: ${rejection}`);
+    return { subject, file: files.certificate };
+  });
+  return plans.map(({ subject, file }) => {
+    replaceFile(file, signer.sign(subject, validity), 'open');
+    return issuedOf(subject, file, validity.toMs);
+  });
+}
+
+export function issuedOf({ identity, hosts }: Subject, file: string, endsAtMs: number | undefined): Issued {
+  return { identity: uriOf(identity), hosts, file, endsAtMs };
+}
+
+/** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
+function clusterNameOf(directory: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
+  const { authorities } = commonFiles(directory);
+  const trusted = signer === undefined ? trustedIn(directory) : [signer.authority.certificate];
+  const name = trusted.map(clusterOf).find((one) => one !== undefined);
+  if (name !== undefined && file?.name !== undefined && file.name !== name) {
+    throw new UsageError(
+      `${file.path} is for cluster ${file.name}, but ${authorities} is for cluster ${name}`,
+    );
+  }
+  const cluster = name ?? file?.name;
+  if (cluster === undefined) {
+    throw new UsageError(
+      `cannot determine the cluster name from ${authorities}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${commandFor('init', directory)}`,
+    );
+  }
+  if (isName(cluster)) return cluster;
+  throw new UsageError(`${file?.path ?? authorities}: the name of the cluster must be ${nameRule}`);
+}
+
+function checkNew(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {
+  if (existsSync(files.certificate)) {
+    throw new UsageError(
+      `${files.certificate} already exists: ${commandFor(`renew ${name}`, directory)} issues a new one for the same key`,
+    );
+  }
+  if (!isElsewhere || !existsSync(files.request)) return;
+  throw new UsageError(
+    `${files.request} already exists: sign it on the machine that has the CA (kvorum cert sign), or remove it to create a new request`,
+  );
+}
+
+function hostsOf(name: string, { hosts, cluster }: IssueOptions): string[] {
+  const member = cluster?.hosts.get(name);
+  if (cluster !== undefined && member === undefined && hosts.length === 0) {
+    const members = [...cluster.hosts.keys()].join(', ');
+    throw new UsageError(
+      `${name} is not a member in ${cluster.path}, which lists ${members}: give its --host if it will join later`,
+    );
+  }
+  return allHostsOf(name, [...hosts, ...(member === undefined ? [] : [member])]);
+}
+
+/** Validates the hosts and adds the loopback ones. Throws `UsageError`. */
+export function allHostsOf(name: string, hosts: readonly string[]): string[] {
+  const all = [...hosts, ...loopbackHosts].map((text) => {
+    const host = hostOf(text);
+    if (host !== undefined) return host;
+    throw new UsageError(`${JSON.stringify(text)} is not a valid host for ${name}: it must be ${hostRule}`);
+  });
+  const distinct = [...new Set(all)];
+  if (distinct.length <= hostsMax) return distinct;
+  throw new UsageError(`${name} has ${distinct.length} hosts; a certificate can list at most ${hostsMax}`);
+}

@@ -1,0 +1,130 @@
+// Monitors the cluster of `kvorum dev`. Reports the leader after a node exits, when a restarted node has
+// caught up, and when the majority is lost.
+
+import { KvorumError, type ClusterStatus, type KvorumClient } from '../../client/index.js';
+import type { LocalCluster } from '../local-cluster.js';
+
+const pollMs = 50;
+const callTimeoutMs = 1_000;
+
+export class DevMonitor {
+  private readonly cluster: LocalCluster;
+  private readonly client: KvorumClient;
+  private readonly report: (line: string) => void;
+  private leader: string | undefined;
+  private isPolling = false;
+  private isStopped = false;
+
+  /** `report` prints a line for the user. */
+  constructor(cluster: LocalCluster, client: KvorumClient, report: (line: string) => void) {
+    this.cluster = cluster;
+    this.client = client;
+    this.report = report;
+  }
+
+  /** Stops polling and reporting. */
+  end(): void {
+    this.isStopped = true;
+  }
+
+  /**
+   * Waits for a leader that serves requests. Returns `undefined` if the majority is down or the monitor has
+   * stopped.
+   */
+  async untilLeader(): Promise<string | undefined> {
+    while (!this.isStopped && this.hasMajority) {
+      const leader = await this.poll(async () => {
+        // A linearizable read proves that the leader has a quorum and has applied all committed entries.
+        await this.client.get('kvorum dev', { timeoutMs: callTimeoutMs });
+        return this.ownLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
+      });
+      if (leader === undefined) continue;
+      this.leader = leader;
+      return leader;
+    }
+    return undefined;
+  }
+
+  /** Reports the leader after a node has exited. */
+  async afterExit(): Promise<void> {
+    // The poll in progress also covers this exit.
+    if (this.isPolling) return;
+    this.isPolling = true;
+    const [before, startedAt] = [this.leader, performance.now()];
+    try {
+      const leader = await this.untilLeader();
+      if (this.isStopped) return;
+      if (leader === undefined) this.report(this.lostMajority());
+      else if (leader === before) this.report(`${leader} is still the leader`);
+      else this.report(`${leader} is the leader after ${secondsSince(startedAt)}`);
+    } finally {
+      this.isPolling = false;
+    }
+  }
+
+  /** Reports when a restarted node has applied everything that the leader has committed. */
+  async afterStart(nodeId: string): Promise<void> {
+    const startedAt = performance.now();
+    while (!this.isStopped && this.cluster.isRunning(nodeId)) {
+      const leader = await this.poll(async () => {
+        const status = await this.client.status({ timeoutMs: callTimeoutMs });
+        const own = status.nodes.find(({ id }) => id === nodeId);
+        const leading = status.nodes.find(({ id }) => id === this.ownLeader(status));
+        const isNew = own?.pid === this.cluster.pid(nodeId) && own?.state === 'running';
+        const isCaughtUp = (own?.appliedIndex ?? 0) >= (leading?.commitIndex ?? Number.POSITIVE_INFINITY);
+        return isNew && isCaughtUp ? leading?.id : undefined;
+      });
+      if (leader === undefined) continue;
+      this.leader = leader;
+      this.report(`${nodeId} is ready again after ${secondsSince(startedAt)}; ${leader} is the leader`);
+      return;
+    }
+  }
+
+  private get hasMajority(): boolean {
+    return this.runningCount > this.cluster.nodes.length / 2;
+  }
+
+  private get runningCount(): number {
+    return this.cluster.nodes.filter(({ id }) => this.cluster.isRunning(id)).length;
+  }
+
+  private lostMajority(): string {
+    return `${this.runningCount} of ${this.cluster.nodes.length} nodes are running, which is not a majority: reads and writes wait until more are restarted`;
+  }
+
+  /**
+   * The leader, if it is one of our processes. Another cluster may hold the ports, in which case our nodes
+   * are about to exit with an error.
+   */
+  private ownLeader({ leader, nodes }: ClusterStatus): string | undefined {
+    const isOurs = nodes.some(({ id, pid }) => id === leader && pid === this.cluster.pid(id));
+    return isOurs ? leader : undefined;
+  }
+
+  /** Returns the result of `attempt`. If it has none or fails, waits briefly and returns `undefined`. */
+  private async poll(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
+    try {
+      const found = await attempt();
+      if (found !== undefined) return found;
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
+    return undefined;
+  }
+}
+
+/** Formats the time since a `performance.now()` value, such as `0.3 s`. */
+export function secondsSince(startedAt: number): string {
+  return `${((performance.now() - startedAt) / 1_000).toFixed(1)} s`;
+}
+
+/** Describes how many failures a cluster of this size tolerates. */
+export function toleranceOf(nodes: number): string {
+  const failures = Math.ceil(nodes / 2) - 1;
+  if (failures === 0)
+    return `${nodes === 1 ? '1 node tolerates' : '2 nodes tolerate'} no failure; 3 tolerate one`;
+  const others = nodes % 2 === 0 ? `, the same as ${nodes - 1}` : '';
+  return `${nodes} nodes tolerate ${failures === 1 ? 'one failure' : `${failures} failures`}${others}`;
+}

@@ -1,0 +1,234 @@
+// Resolves the configuration of `kvorum start` from the data directory, the cluster file and the flags. A
+// node that has joined needs only its data directory.
+
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { InvalidArgumentError } from 'commander';
+import type { KvorumClient } from '../../client/index.js';
+import type { ClusterConfig } from '../../server/config/cluster-file.js';
+import type { RunningServer, ServerOptions } from '../../server/server.js';
+import { showCatchUp, type CatchUpSample } from '../terminal/catch-up.js';
+import { parseEndpoints } from '../terminal/endpoints.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { withClient, type ClientFlags } from '../terminal/options.js';
+import { printMessage } from '../terminal/output.js';
+import { correctAddress, ignoredJoinFlags } from './join-retry.js';
+
+/** A join may wait for other membership changes. */
+const joinTimeoutMs = 30_000;
+
+/** The join flags of `kvorum start`, which are validated together. */
+interface JoinFlags {
+  readonly join?: string;
+  readonly token?: string;
+  readonly replace?: string;
+  readonly learner?: boolean;
+}
+
+export interface StartConfigFlags extends JoinFlags {
+  readonly cluster?: string;
+  readonly node?: string;
+  readonly address?: string;
+  readonly dataDir?: string;
+  readonly restore?: string;
+  /** Bytes. */
+  readonly memoryBudget?: number;
+}
+
+export interface StartConfig {
+  /** The node's name. */
+  readonly name: string;
+  readonly dataDirectory: string;
+  /** Reads the cluster file, if there is one, on every call. */
+  readCluster(): ClusterConfig;
+  /** How to join. Set only while the node does not belong to a cluster. */
+  readonly join: ServerOptions['join'];
+}
+
+/**
+ * `signal` aborts the wait for the cluster to join. Throws `UsageError` for missing flags, `CONFIG` for an
+ * invalid cluster file, or the error of an unusable data directory.
+ */
+export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
+  checkFlags(flags);
+  const { localMemberAt: ownFolderAt } = await import('../../server/local-data-dir.js');
+  const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
+  const known = dataDirectory === undefined ? undefined : ownFolderAt(dataDirectory);
+  const name = flags.node ?? known?.name;
+  if (name === undefined || dataDirectory === undefined) {
+    throw new UsageError(
+      'cannot tell which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member',
+    );
+  }
+  const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
+  const readCluster = (): ClusterConfig => {
+    const fromFile =
+      flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
+    const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
+    if (flags.restore !== undefined && listed === undefined) {
+      // Without a shared member list, every node could consider itself the first and restore its own cluster.
+      throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
+    }
+    // A join may be retried with a corrected cluster file.
+    const isJoining = flags.join !== undefined && known?.role === 'newcomer';
+    const configured = known?.isMoved === true && !isJoining ? known.address : (listed ?? known?.address);
+    const address = flags.address ?? configured;
+    if (fromFile !== undefined && address === listed) return fromFile;
+    if (address === undefined) throw new UsageError(withoutAddress(name, flags));
+    const members = [{ id: name, address }];
+    const own = parseClusterConfig({ members }, '--address');
+    if (fromFile === undefined) {
+      // The list below has one member, which would bootstrap a cluster by itself.
+      if (known === undefined && flags.join === undefined) throw noMemberError(name, address, dataDirectory);
+      return parseClusterConfig({ members, memory: { budgetBytes: flags.memoryBudget } }, '--memory-budget');
+    }
+    const others = fromFile.members.filter(({ nodeId }) => nodeId !== name);
+    return { ...fromFile, members: [...others, ...own.members] };
+  };
+  const hasJoined = known !== undefined;
+  const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlags(known, flags) : undefined;
+  if (warning !== undefined) printMessage(warning);
+  const joins = hasJoined ? undefined : flags.join;
+  if (joins !== undefined) checkSameTls(joins, readCluster().tls !== undefined);
+  return {
+    name,
+    dataDirectory,
+    readCluster,
+    join: joins === undefined ? undefined : await joinOptions(flags, joins, signal),
+  };
+}
+
+/** One day, so that progress reporting outlasts a period without a leader. */
+const pollTimeoutMs = 86_400_000;
+
+/**
+ * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
+ * it joined during an earlier start. Never rejects.
+ */
+export async function followJoin(
+  flags: JoinFlags,
+  server: RunningServer,
+  signal: AbortSignal,
+): Promise<void> {
+  if (flags.join === undefined) return;
+  const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
+  const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
+    const all = await members.list({ timeoutMs: pollTimeoutMs, signal });
+    const { nodeId, commitIndex, appliedIndex } = server.status();
+    const own = all.find(({ id }) => id === nodeId);
+    return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
+  };
+  const show = async (client: KvorumClient): Promise<void> => {
+    const options = { timeoutMs: pollTimeoutMs, signal };
+    const isOwnCluster = await correctAddress({ client, server, options, wait, say: printMessage });
+    if (isOwnCluster) await showCatchUp({ look: () => poll(client), wait, say: printMessage });
+  };
+  try {
+    await withClient(clientOf(flags.join), show, { signal });
+  } catch {
+    // The node does not depend on this. The `--join` address may be long gone, and the node's log reports any
+    // real problem.
+  }
+}
+
+function checkFlags({ join, token, replace, learner, restore }: StartConfigFlags): void {
+  if (join !== undefined) joinEndpoints(join);
+  if (join !== undefined && restore !== undefined) {
+    throw new UsageError(
+      '--restore cannot be used with --join: --restore creates a cluster, and --join enters an existing one',
+    );
+  }
+  if (join !== undefined && token === undefined) {
+    throw new UsageError(
+      '--join needs --token (or KVORUM_JOIN_TOKEN): create one on the machine of a member with `kvorum member token --data-dir <its data directory>`',
+    );
+  }
+  if (join === undefined && (replace !== undefined || learner === true)) {
+    throw new UsageError('--replace and --learner are for a node that joins: give --join as well');
+  }
+  if (replace !== undefined && learner === true) {
+    throw new UsageError(
+      '--learner cannot be used with --replace: a learner never votes, so it cannot replace a member',
+    );
+  }
+}
+
+/**
+ * The join request is sent as a client, and the node then connects as a member. Both must use TLS, or
+ * neither.
+ */
+function checkSameTls(endpoint: string, isNodeSecure: boolean): void {
+  const { ca, cert, key } = clientCertificates();
+  const hasCertificates = (ca ?? cert ?? key) !== undefined;
+  if (isNodeSecure && !hasCertificates && !endpoint.startsWith('wss://')) {
+    throw new UsageError(
+      'the cluster file has `tls`, but the join request would be sent without TLS: also give a user certificate (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY)',
+    );
+  }
+  if (!isNodeSecure && hasCertificates) {
+    throw new UsageError(
+      'the join request would use TLS (KVORUM_CA), but this node would not: give it a cluster file with `name` and `tls` (--cluster)',
+    );
+  }
+}
+
+function noMemberError(name: string, address: string, dataDirectory: string): UsageError {
+  const file = JSON.stringify({ members: [{ id: name, address }] });
+  return new UsageError(
+    `${dataDirectory} is not the data directory of a member: check that its volume is mounted, or replace the member with --join and --replace ${name}. To create a new one-member cluster, give --cluster a file that contains ${file}`,
+  );
+}
+
+function withoutAddress(name: string, { cluster, join: joins }: StartConfigFlags): string {
+  if (joins !== undefined)
+    return 'this node has no address for other members to connect to: give --address host:port';
+  if (cluster !== undefined) return `the cluster file does not list node ${name}; a node joins with --join`;
+  return 'a new node needs --cluster FILE to bootstrap a cluster, or --join to join one';
+}
+
+async function joinOptions(
+  flags: StartConfigFlags,
+  endpoint: string,
+  signal: AbortSignal,
+): Promise<ServerOptions['join']> {
+  const { readToken } = await import('../../server/members/token.js');
+  const isLearner = flags.learner ?? false;
+  const client = clientOf(endpoint);
+  return {
+    token: readToken(flags.token ?? ''),
+    isLearner,
+    replaces: flags.replace,
+    ask: (request) =>
+      withClient(client, ({ members }) => members.join(request, { timeoutMs: joinTimeoutMs, signal }), {
+        needsLeader: true,
+        signal,
+      }),
+    joined: (id) => reportJoined(id, isLearner),
+  };
+}
+
+/** Throws `UsageError` unless `text` is a list of host:port. */
+function joinEndpoints(text: string): string[] {
+  try {
+    return parseEndpoints(text);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    throw new UsageError(`--join (or KVORUM_JOIN) is invalid. ${error.message}`);
+  }
+}
+
+function clientOf(endpoint: string): ClientFlags {
+  return { endpoints: joinEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
+}
+
+/** The client TLS files from the environment. */
+function clientCertificates(): Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
+  const { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key } = process.env;
+  return { ca, cert, key };
+}
+
+/** Reports that the node has joined. */
+function reportJoined(id: string, isLearner: boolean): void {
+  const next = isLearner ? 'it replicates the data without voting' : 'it votes once it has caught up';
+  printMessage(`joined the cluster as ${id}; ${next} (see \`kvorum member list\`)`);
+}

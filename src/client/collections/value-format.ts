@@ -1,0 +1,151 @@
+// Converts a collection's values to and from bytes, using its schema, codec and version. A value that would
+// not read back as it was written is rejected.
+
+import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
+import { KvorumError, type ErrorCode } from '../../base/errors.js';
+import { describeArgument, valueOf } from '../arguments.js';
+import { errorOfKey } from '../call-errors.js';
+import type { Entry } from '../entry.js';
+import type { AmbiguousCodec, Codec } from './codecs.js';
+import { findDifference, type Difference } from './difference.js';
+import { ValidationError, SchemaException, validated, type StandardSchema } from './schema.js';
+
+/**
+ * Precedes values of version 2 and above, followed by one version byte. No JSON, protobuf, or msgpack of more
+ * than one byte starts this way. Text or raw bytes that do are given the marker in version 1 too.
+ */
+const versionMarker = '\0kv';
+
+/** Keeps the version byte in ASCII, so that a marked text value is still valid text. */
+export const versionMax = 127;
+
+export type Upgrade<Input> = (old: unknown, version: number) => Input;
+
+export class ValueFormat<Value, Input> {
+  readonly #schema: StandardSchema<Input, Value>;
+  readonly #codec: Codec<Value> | AmbiguousCodec;
+  readonly #version: number;
+  readonly #upgrade: Upgrade<Input> | undefined;
+
+  constructor(
+    schema: StandardSchema<Input, Value>,
+    codec: Codec<Value> | AmbiguousCodec,
+    version: number,
+    upgrade: Upgrade<Input> | undefined,
+  ) {
+    this.#schema = schema;
+    this.#codec = codec;
+    this.#version = version;
+    this.#upgrade = upgrade;
+  }
+
+  /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
+  encode(operation: string, key: string, value: Input): string | Uint8Array {
+    let output: Value;
+    let body: string | Uint8Array;
+    try {
+      output = validated(this.#schema, value);
+      body = this.#codec.encode(output);
+    } catch (error) {
+      const messagePrefix =
+        error instanceof ValidationError || error instanceof SchemaException
+          ? ''
+          : 'the value cannot be encoded: ';
+      throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
+    }
+    this.#expectReadsBack(operation, key, output, valueOf(body));
+    return this.#version === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#version);
+  }
+
+  /** Every read decodes and validates again, so neither step may change the value. */
+  #expectReadsBack(operation: string, key: string, written: Value, body: Uint8Array): void {
+    try {
+      const difference = findDifference(written, this.#validated(this.#codec.decode(body)));
+      if (difference !== undefined) throw new ValidationError([{ message: describe(difference) }]);
+    } catch (error) {
+      const messagePrefix =
+        'the value would not read back as written, after decoding and validating it again: ';
+      throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
+    }
+  }
+
+  /** Throws INVALID_VALUE. */
+  decode({ key, value }: Entry): Value {
+    try {
+      return this.#read(value);
+    } catch (error) {
+      const messagePrefix =
+        error instanceof ValidationError || error instanceof SchemaException
+          ? 'the stored value does not fit the schema: '
+          : 'the stored value cannot be decoded: ';
+      throw errorOf('INVALID_VALUE', 'read', key, messagePrefix, error);
+    }
+  }
+
+  #read(bytes: Uint8Array): Value {
+    if (!hasVersionMarker(bytes)) return this.#valueOf(bytes, 1);
+    return this.#valueOf(bytes.subarray(versionMarker.length + 1), bytes[versionMarker.length] ?? 1);
+  }
+
+  #valueOf(body: Uint8Array, version: number): Value {
+    if (version > this.#version) {
+      throw new Error(
+        `it has version ${version}, but this collection supports versions up to ${this.#version}`,
+      );
+    }
+    const found = this.#codec.decode(body);
+    if (version === this.#version || this.#upgrade === undefined) return this.#validated(found);
+    let upgraded: Input;
+    try {
+      upgraded = this.#upgrade(found, version);
+    } catch (cause) {
+      throw new Error(`upgrade threw for a value of version ${version} (see cause)`, { cause });
+    }
+    return this.#validated(upgraded);
+  }
+
+  #validated(decoded: unknown): Value {
+    try {
+      return validated(this.#schema, decoded);
+    } catch (error) {
+      if (!(error instanceof ValidationError && 'reinterpret' in this.#codec)) throw error;
+      return validated(this.#schema, this.#codec.reinterpret(decoded, error.paths));
+    }
+  }
+}
+
+function describe({ path, written, read }: Difference): string {
+  const part = path.length === 0 ? 'it' : path.join('.');
+  return `${part} is written as ${describeValue(written)} and read as ${describeValue(read)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
+}
+
+function describeValue(value: unknown): string {
+  if (typeof value !== 'object' || value === null)
+    return typeof value === 'bigint' ? `${value}n` : describeArgument(value);
+  return `an instance of ${(value.constructor as { name?: string } | undefined)?.name ?? 'Object'}`;
+}
+
+function hasVersionMarker(body: string | Uint8Array): boolean {
+  if (body.length <= versionMarker.length) return false;
+  if (typeof body === 'string') return body.startsWith(versionMarker);
+  // Fast path: few values start with a zero byte.
+  return body[0] === 0 && toByteString(body.subarray(0, versionMarker.length)) === versionMarker;
+}
+
+function withVersionMarker(body: string | Uint8Array, version: number): string | Uint8Array {
+  const head = versionMarker + String.fromCharCode(version);
+  return typeof body === 'string' ? head + body : concatBytes([toBytes(head), body]);
+}
+
+function errorOf(
+  code: ErrorCode,
+  operation: string,
+  key: Uint8Array,
+  messagePrefix: string,
+  reason: unknown,
+): KvorumError {
+  const message = `${messagePrefix}${reason instanceof Error ? reason.message : String(reason)}`;
+  const cause = reason instanceof SchemaException ? reason.cause : reason;
+  const options = reason instanceof ValidationError ? { details: { issues: reason.issues } } : { cause };
+  return errorOfKey(operation, toByteString(key), new KvorumError(code, message, options));
+}

@@ -1,0 +1,232 @@
+// Read routing: tracks which nodes are up to date and how fast they serve reads, and picks the preferred
+// node. A node that is catching up or has no leader rejects up-to-date reads only after a delay, so others
+// are preferred for a while afterwards. It can still serve stale reads.
+
+import type { Revision } from '../../kv/commands.js';
+import type { EngineContext } from './context.js';
+import type { PendingRequest, SentRequest } from './pending-request.js';
+import type { EngineRequest, EngineResult } from './requests.js';
+
+export class ReadStats {
+  /** How many `nearest` reads this node received recently. */
+  share = 0;
+  /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
+  readMs = 0;
+  /** Samples in that average since the node connected or its last trial began. */
+  samples = 0;
+  triedAtMs = -Infinity;
+  sampledAtMs = -Infinity;
+  private readonly context: EngineContext;
+  private isBehindUntilMs = -Infinity;
+
+  constructor(context: EngineContext) {
+    this.context = context;
+  }
+
+  /** Resets the statistics after a reconnect. */
+  reset(): void {
+    this.isBehindUntilMs = -Infinity;
+    this.readMs = 0;
+    this.samples = 0;
+  }
+
+  /** Starts a trial: the next sample replaces the outdated average. */
+  beginTrial(nowMs: number): void {
+    this.triedAtMs = nowMs;
+    this.samples = 0;
+  }
+
+  /**
+   * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
+   * time.
+   */
+  measure(request: SentRequest, nowMs: number): void {
+    if (request.sentAtMs < this.sampledAtMs || !isMeasured(request)) return;
+    const tookMs = nowMs - request.sentAtMs;
+    this.readMs = this.samples++ === 0 ? tookMs : 0.75 * this.readMs + 0.25 * tookMs;
+    this.sampledAtMs = nowMs;
+  }
+
+  /** Records that the node served the request, or rejected it as temporarily unavailable. */
+  onResponse(request: PendingRequest, isRejected: boolean): void {
+    const { env, limits } = this.context;
+    if (isRejected && request.readsRecent) this.isBehindUntilMs = env.clock.nowMs() + limits.readDenialMs;
+    // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
+    else if (request.readsNewest) this.isBehindUntilMs = -Infinity;
+  }
+
+  canServe(request: PendingRequest, nowMs: number): boolean {
+    return !request.readsRecent || this.isBehindUntilMs <= nowMs;
+  }
+}
+
+/**
+ * Whether the request's duration reflects only the route. A range's depends on its size, and `minRevision`
+ * may wait.
+ */
+function isMeasured({ request, readsNewest }: PendingRequest): boolean {
+  return readsNewest && request.kind === 'get' && request.minRevision === 0;
+}
+
+/**
+ * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
+ * are unreliable just after the client starts.
+ */
+const nearMs = 10;
+const nearFactor = 2;
+
+export function isFurther(latencyMs: number, thanMs: number): boolean {
+  return latencyMs > thanMs * nearFactor && latencyMs > thanMs + nearMs;
+}
+
+/**
+ * The minimum gets and time between trials, so that trial reads are too rare to affect the 99th percentile.
+ */
+const trialGetsMin = 256;
+const trialMsMin = 5_000;
+/** Consecutive trial reads on a follower; the first slow one ends the trial. */
+const triesMax = 3;
+/**
+ * A follower becomes preferred when it takes less than this fraction of the time and saves at least
+ * `savedMsMin`.
+ */
+const enterShare = 0.7;
+const savedMsMin = 5;
+/** It stops being preferred when it takes this fraction of the leader's time. */
+const leaveShare = 0.9;
+/**
+ * It also stops after this long without a sample; otherwise a workload of only ranges would stay on it
+ * however slow it became.
+ */
+const sampleMsMax = 60_000;
+
+/** The part of a connection that `ReadRoute` uses. */
+export interface ReadCandidate {
+  readonly state: string;
+  readonly isSuspect: boolean;
+  readonly latencyMs: number;
+  readonly reads: ReadStats;
+  probe(nowMs: number): void;
+  hasHeardSince(sinceMs: number): boolean;
+}
+
+/**
+ * Picks the preferred node for linearizable reads that may go to any node. A follower must consult the
+ * leader, which costs the cluster more and is faster only if the client's own route to the leader is worse.
+ * Pings cannot show that, so there are occasional trials: a node with a promising ping time is pinged again
+ * and, once it responds, gets a real read.
+ */
+export class ReadRoute<Node extends ReadCandidate> {
+  private readonly nodes: ReadonlyMap<string, Node>;
+  /** The follower that is preferred over the leader, if any. */
+  private follower: Node | undefined = undefined;
+  private onTrial: Node | undefined = undefined;
+  /** Reads that the node on trial was given. */
+  private tries = 0;
+  private getsSinceTrial = 0;
+  private trialAtMs = -Infinity;
+
+  constructor(nodes: ReadonlyMap<string, Node>) {
+    this.nodes = nodes;
+  }
+
+  /** Discards the comparisons after a leader change. */
+  reset(): void {
+    this.follower = undefined;
+    this.onTrial = undefined;
+  }
+
+  first(request: PendingRequest, leader: Node, nowMs: number): Node {
+    const { follower } = this;
+    if (follower !== undefined) {
+      const isQuicker =
+        follower.reads.samples > 0 && follower.reads.readMs < leaveShare * leader.reads.readMs;
+      const isMeasuredLately = nowMs - follower.reads.sampledAtMs < sampleMsMax;
+      if (!isQuicker || !isMeasuredLately || !isEligible(follower, request, nowMs)) this.follower = undefined;
+    }
+    const usual = this.follower ?? leader;
+    if (!isMeasured(request)) return usual;
+    if (++this.getsSinceTrial >= trialGetsMin && nowMs >= this.trialAtMs + trialMsMin) {
+      this.beginTrial(request, usual, leader, nowMs);
+    }
+    return this.continueTrial(request, usual, leader, nowMs) ?? usual;
+  }
+
+  /** Starts a trial of the node that has waited longest for one, ending any undecided trial. */
+  private beginTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
+    this.getsSinceTrial = 0;
+    this.trialAtMs = nowMs;
+    this.tries = 0;
+    const usualMs = usual.reads.readMs;
+    let next: Node | undefined;
+    for (const node of this.nodes.values()) {
+      if (node === usual || !isEligible(node, request, nowMs)) continue;
+      const hasChance =
+        node === leader ? leaveShare * node.latencyMs < usualMs : isFurther(usualMs, node.latencyMs);
+      if (hasChance && (next === undefined || node.reads.triedAtMs < next.reads.triedAtMs)) next = node;
+    }
+    this.onTrial = next;
+    if (next === undefined) return;
+    next.reads.beginTrial(nowMs);
+    next.probe(nowMs);
+    // A busy connection is never pinged, so its latency may still be that of the handshake.
+    leader.probe(nowMs);
+  }
+
+  /** Returns the node on trial if this read should go to it. */
+  private continueTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
+    const node = this.onTrial;
+    if (node === undefined || !node.hasHeardSince(this.trialAtMs) || !isEligible(node, request, nowMs))
+      return undefined;
+    if (node === leader) {
+      // One read is enough: `first` compares it with the follower's.
+      this.onTrial = undefined;
+      return leader;
+    }
+    const { readMs, samples } = node.reads;
+    // A leader that is near but slow is busy, and the follower would have to wait for it too.
+    if (samples < this.tries || !isFurther(leader.latencyMs, node.latencyMs)) return undefined;
+    const usualMs = usual.reads.readMs;
+    if (samples > 0 && (readMs >= enterShare * usualMs || readMs > usualMs - savedMsMin)) {
+      this.onTrial = undefined;
+      return undefined;
+    }
+    if (this.tries++ === triesMax) {
+      this.follower = node;
+      this.onTrial = undefined;
+    }
+    return node;
+  }
+}
+
+function isEligible(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
+  return node.state === 'ready' && !node.isSuspect && node.reads.canServe(request, nowMs);
+}
+
+/**
+ * The newest revision that this client has seen in any response or watch. Weaker reads never return an older
+ * one, on any node and under any leader ("read your writes" and "monotonic reads"; D. Terry et al., 1994). If
+ * a node has not reached it, the client retries on another.
+ */
+export class SeenRevision {
+  private newest: Revision = 0;
+
+  get revision(): Revision {
+    return this.newest;
+  }
+
+  onResponse(response: EngineResult): void {
+    if ('revision' in response) this.saw(response.revision);
+  }
+
+  saw(revision: Revision): void {
+    if (revision > this.newest) this.newest = revision;
+  }
+
+  /** Adds `minRevision` to a request. Reads at a fixed revision and linearizable reads do not need it. */
+  withMinRevision(request: EngineRequest): EngineRequest {
+    if (!('minRevision' in request) || request.consistency.kind === 'linearizable') return request;
+    if (request.revision > 0 || request.minRevision >= this.newest) return request;
+    return { ...request, minRevision: this.newest };
+  }
+}

@@ -1,0 +1,74 @@
+// Renews a client's leases after a third of their TTL, batching all that are due into one write. The client
+// must never consider a lease alive longer than the cluster does, so the TTL counts from when the last
+// renewal was sent, less a tenth for clock drift.
+
+import { KvorumError } from '../../base/errors.js';
+import type { LeaseId } from '../../kv/commands.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { Moment } from '../engine/liveness.js';
+import { storeLimits } from '../engine/limits.js';
+
+/** A lease that is renewed automatically. */
+export interface RenewedLease {
+  readonly id: LeaseId;
+  readonly ttlMs: number;
+  /** The time left at `now`; 0 if the lease has expired or was closed. */
+  remainingAt(now: Moment): number;
+  /** A renewal that was sent at `sent` succeeded. */
+  onRenewed(sent: Moment): void;
+  /** A renewal failed, but a retry may succeed. */
+  onRenewalFailed(): void;
+  /** The cluster does not know it any more. */
+  gone(): void;
+}
+
+export class LeaseRenewer {
+  readonly #engine: ClientEngine;
+  readonly #flush;
+  #due: RenewedLease[] = [];
+
+  constructor(engine: ClientEngine) {
+    this.#engine = engine;
+    this.#flush = engine.alarm(() => {
+      const due = this.#due;
+      this.#due = [];
+      for (let at = 0; at < due.length; at += storeLimits.keptLeasesMax) {
+        this.#send(due.slice(at, at + storeLimits.keptLeasesMax));
+      }
+    });
+  }
+
+  /** Schedules a renewal, batched with all others that are due in this tick. */
+  keep(lease: RenewedLease): void {
+    this.#due.push(lease);
+    if (!this.#flush.isSet) this.#flush.set(this.#engine.nowMs());
+  }
+
+  #send(leases: readonly RenewedLease[]): void {
+    const sent = this.#engine.moment();
+    const alive: RenewedLease[] = [];
+    let timeoutMs = Infinity;
+    for (const lease of leases) {
+      const leftMs = lease.remainingAt(sent);
+      if (leftMs === 0) continue;
+      alive.push(lease);
+      timeoutMs = Math.min(timeoutMs, Math.ceil(leftMs));
+    }
+    if (alive.length === 0) return;
+    const operation = { kind: 'keepLeases', leaseIds: alive.map(({ id }) => id) } as const;
+    this.#engine.submit({ kind: 'write', operation }, timeoutMs, (response) => {
+      if (response instanceof KvorumError || response.kind !== 'written') {
+        for (const lease of alive) lease.onRenewalFailed();
+      } else if (response.count === alive.length) {
+        for (const lease of alive) lease.onRenewed(sent);
+      } else if (alive.length === 1) {
+        alive[0]?.gone();
+      } else {
+        // Some leases are gone: bisect to find which.
+        const half = alive.length >>> 1;
+        this.#send(alive.slice(0, half));
+        this.#send(alive.slice(half));
+      }
+    });
+  }
+}

@@ -1,0 +1,164 @@
+// Writes with a `ttlMs`: takes a shared lease for each TTL, waits until the cluster has it, and writes. A write
+// whose shared lease is full or has ended changed nothing, and is retried under another one.
+
+import { defined } from '../../base/assert.js';
+import { KvorumError } from '../../base/errors.js';
+import type { LeaseId } from '../../kv/commands.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { CallOptions } from '../options.js';
+import { WaitScope } from '../wait-scope.js';
+import { timeLeftMs } from '../time-left.js';
+import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
+
+export interface TtlWrite {
+  /** The TTL of each key. */
+  readonly ttlsMs: readonly number[];
+  /** A transaction may use several leases, including those of its caller. */
+  readonly isTransaction: boolean;
+  /** For the whole call. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  /** Adds the name of the call to an error that came before the write was sent. */
+  describe(error: KvorumError): KvorumError;
+}
+
+interface TtlKeysRequests extends LeaseRequests {
+  /** The number of keys of a lease; `undefined` if it has ended. */
+  countKeys(id: LeaseId, options: CallOptions): Promise<number | undefined>;
+}
+
+type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
+
+/** Retries under another lease, in addition to one for each lease that the write uses. */
+const retriesMax = 10;
+/** A lease can hold this many keys, even if all have the maximum length. */
+const alwaysFittingKeys = 1_000;
+
+export class TtlKeys {
+  readonly #engine: ClientEngine;
+  readonly #requests: TtlKeysRequests;
+  readonly #shared: SharedLeases;
+
+  constructor(engine: ClientEngine, requests: TtlKeysRequests) {
+    this.#engine = engine;
+    this.#requests = requests;
+    this.#shared = new SharedLeases(engine, requests);
+  }
+
+  /** Calls `write` with leases that end no earlier than their TTL after this call. */
+  async write<T>(timed: TtlWrite, write: Write<T>): Promise<T> {
+    const untilMs = this.#engine.nowMs() + timed.timeoutMs;
+    const leftMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
+    // The signal ends the wait for a lease, not its grant: others may wait for the same one.
+    const scope = new WaitScope();
+    scope.endWith(timed.signal, abortedError);
+    let retries = 0;
+    try {
+      for (;;) {
+        if (scope.end !== undefined) throw timed.describe(scope.end);
+        const { byTtl, leases, release } = this.#shared.reserve(timed.ttlsMs, untilMs);
+        try {
+          if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
+          return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease of a TTL'), leftMs());
+        } catch (error) {
+          if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
+          const unusable = timed.isTransaction ? await this.#findUnusable(leases, timed, leftMs()) : leases;
+          for (const lease of unusable) this.#shared.discard(lease);
+          const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
+          if (unusable.length === 0 || !mayRetry) throw error;
+        } finally {
+          release();
+        }
+      }
+    } finally {
+      scope.close();
+    }
+  }
+
+  /** The leases that have ended or may be full. The error has no field that names its lease. */
+  async #findUnusable(
+    leases: readonly SharedLease[],
+    { ttlsMs, signal }: TtlWrite,
+    timeoutMs: number,
+  ): Promise<readonly SharedLease[]> {
+    const counts = await Promise.all(
+      leases.map(({ id }) =>
+        this.#requests
+          .countKeys(defined(id, 'the id of a lease'), { timeoutMs, signal })
+          .catch(() => undefined),
+      ),
+    );
+    return leases.filter((_, at) => {
+      const keys = counts[at];
+      // Replacing an empty lease would not help.
+      return keys === undefined || (keys > 0 && keys + ttlsMs.length > alwaysFittingKeys);
+    });
+  }
+
+  /** False: a lease failed in a way that another one may not, and there is time to try. */
+  async #ready(
+    leases: readonly SharedLease[],
+    timed: TtlWrite,
+    untilMs: number,
+    scope: WaitScope,
+  ): Promise<boolean> {
+    // A request that another call has sent may have more time than this call.
+    const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)
+      ? this.#waitUntil(untilMs, () => scope.stop(timedOutError(timed.timeoutMs)))
+      : undefined;
+    try {
+      await scope.race(Promise.all(leases.map(({ ready }) => ready)));
+      return true;
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      const mayPass = isTransient(error) || error.code === 'LEASE_NOT_FOUND';
+      if (mayPass && scope.end === undefined && this.#engine.nowMs() < untilMs) return false;
+      throw timed.describe(error === scope.end ? error : unsentError(error));
+    } finally {
+      cancelTimeout?.();
+    }
+  }
+
+  /** Counts as a waiting caller until `expire` is called, or the function that this returns. */
+  #waitUntil(untilMs: number, expire: () => void): () => void {
+    let isWaiting = true;
+    const end = (): void => {
+      if (isWaiting) this.#engine.endWait();
+      isWaiting = false;
+      alarm.clear();
+    };
+    const alarm = this.#engine.alarm(() => {
+      end();
+      expire();
+    });
+    this.#engine.beginWait();
+    alarm.set(untilMs);
+    return end;
+  }
+}
+
+function isLeaseRejection(error: unknown): boolean {
+  const isOfLease = KvorumError.is(error, 'LEASE_LIMIT') || KvorumError.is(error, 'LEASE_NOT_FOUND');
+  return isOfLease && error.outcome === 'none';
+}
+
+/** Whatever became of the grant, the write itself was not sent. */
+function unsentError(cause: KvorumError): KvorumError {
+  const details = Object.fromEntries(Object.entries(cause.details).filter(([name]) => name !== 'operation'));
+  const message = `the write was not sent, because it got no lease for its ttlMs (${cause.message})`;
+  return new KvorumError(cause.code, message, { details, cause });
+}
+
+function abortedError(cause: unknown): KvorumError {
+  return new KvorumError('ABORTED', 'the call was aborted before it was sent', { cause });
+}
+
+function timedOutError(timeoutMs: number): KvorumError {
+  const message = `the write was not sent, because it got no lease for its ttlMs within ${timeoutMs} ms`;
+  return new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
+}
+
+/** Whether the error is a timeout or an outage, so that a retry may succeed. */
+export function isTransient(error: unknown): boolean {
+  return KvorumError.is(error, 'TIMEOUT') || KvorumError.is(error, 'UNAVAILABLE');
+}

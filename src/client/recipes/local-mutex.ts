@@ -1,0 +1,41 @@
+// A FIFO mutex per name, for the tasks of one client.
+
+import type { WaitScope } from '../wait-scope.js';
+
+export class LocalMutex {
+  /** The waiters for each name that is locked. */
+  readonly #waiters = new Map<string, (() => void)[]>();
+
+  isTaken(name: string): boolean {
+    return this.#waiters.has(name);
+  }
+
+  /** Resolves when the caller holds the mutex, which it does until `leave`. */
+  async take(name: string, scope: WaitScope): Promise<void> {
+    const waiters = this.#waiters.get(name);
+    if (waiters === undefined) {
+      this.#waiters.set(name, []);
+      return;
+    }
+    let next = (): void => undefined;
+    const acquired = new Promise<void>((resolve) => {
+      next = resolve;
+    });
+    waiters.push(next);
+    try {
+      await scope.race(acquired);
+    } catch (error) {
+      const at = waiters.indexOf(next);
+      if (at >= 0) waiters.splice(at, 1);
+      // The mutex was handed over just as the wait was cancelled.
+      else this.leave(name);
+      throw error;
+    }
+  }
+
+  leave(name: string): void {
+    const next = this.#waiters.get(name)?.shift();
+    if (next === undefined) this.#waiters.delete(name);
+    else next();
+  }
+}

@@ -1,0 +1,224 @@
+// The wait queue of a lock. Each contender writes a key under a lease, and acquires the lock when the
+// conflicting earlier contenders have left. Keys follow etcd's layout, `<name>/<lease id in hexadecimal>`,
+// and only keys of exactly that form count, so one name may be a prefix of another.
+//
+// A contender acquires only after the cluster has shown its key, and no conflicting earlier key, at one
+// revision. It never leaves a key that its client does not know about.
+
+import { defined } from '../../base/assert.js';
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
+import type { Entry } from '../entry.js';
+import type { Kvorum } from '../api.js';
+import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
+import type { WaitScope } from '../wait-scope.js';
+import type { PutStep, Transaction } from '../transactions/types.js';
+import { isUncertain, noTimeout, retryTxn } from './retry-txn.js';
+
+/** A holder of or waiter for a lock. */
+export interface Contender {
+  readonly key: string;
+  /** The fencing token, which orders contenders by arrival. */
+  readonly token: Revision;
+  readonly entry: Entry;
+}
+
+/** A wait queue at one revision. */
+export interface WaitQueueState {
+  /** Oldest first. */
+  readonly contenders: readonly Contender[];
+  readonly revision: Revision;
+}
+
+/** The client calls that a wait queue needs. */
+export type WaitQueueCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch' | 'changesSince'>;
+
+/** A contender's position in the wait queue. */
+export interface QueuePosition {
+  readonly token: Revision;
+  /** Some of the contenders at that revision, or all of them; `undefined`: none were read. */
+  readonly sample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
+}
+
+/** How a contender enters the wait queue and waits in it. */
+export interface EntryPlan {
+  readonly value: BytesLike;
+  /** How many keys under the name are read on entry; 0: none. */
+  readonly sampleSize: number;
+  /** Resolves when the contender has the lock. */
+  awaitLock(position: QueuePosition): Promise<void>;
+}
+
+/** The contender did not enter, because its key already existed. */
+interface Occupied {
+  readonly earlier: Entry | undefined;
+}
+
+export class WaitQueue {
+  readonly #kv: WaitQueueCalls;
+  readonly #prefix: string;
+  readonly #lease: LeaseState;
+  readonly #granted: Promise<unknown>;
+  readonly key: string;
+  #entering: Promise<unknown> | undefined;
+
+  /** `granted` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
+  constructor(
+    kv: WaitQueueCalls,
+    name: string,
+    lease: LeaseState,
+    granted: Promise<unknown> = Promise.resolve(),
+  ) {
+    this.#kv = kv;
+    this.#prefix = `${name}/`;
+    this.#lease = lease;
+    this.#granted = granted;
+    this.key = `${this.#prefix}${lease.id.toString(16)}`;
+  }
+
+  /**
+   * Settles when the last `wait` has entered or failed to, possibly long after it was abandoned. Until then
+   * that attempt deletes whatever it finds at its key, so no other task may use the key.
+   */
+  get entering(): Promise<unknown> | undefined {
+    return this.#entering;
+  }
+
+  /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
+  async wait(plan: EntryPlan, scope: WaitScope): Promise<Revision> {
+    const entering = this.#enter(plan);
+    this.#entering = entering;
+    try {
+      const position = await scope.race(entering);
+      // Until the grant succeeds, the id could belong to another client's lease.
+      await scope.race(this.#granted);
+      await plan.awaitLock(position);
+      return position.token;
+    } catch (error) {
+      void entering.then(({ token }) => this.leave(token)).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /**
+   * Deletes the key, unless a later attempt with the same lease recreated it. Resolves with false if the key
+   * was certainly gone already.
+   */
+  async leave(token: Revision): Promise<boolean> {
+    const { key } = this;
+    let mayHaveDeleted: boolean;
+    try {
+      // Most keys are as they were created, and a plain delete is a tenth quicker than a transaction.
+      await this.#kv.delete(key, { ifRevision: token, timeoutMs: noTimeout.timeoutMs });
+      return true;
+    } catch (error) {
+      mayHaveDeleted = !KvorumError.is(error, 'CONFLICT');
+      if (mayHaveDeleted && !isUncertain(error, this.#lease)) throw error;
+    }
+    const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
+    const { succeeded } = await retryTxn(this.#kv, leaving, this.#lease);
+    return succeeded || mayHaveDeleted;
+  }
+
+  async #enter({ value, sampleSize }: EntryPlan): Promise<QueuePosition> {
+    let readsNothing = sampleSize === 0;
+    for (;;) {
+      try {
+        const found = await (readsNothing
+          ? this.#enterWithoutReading(value)
+          : this.#enterAndRead(value, sampleSize));
+        if ('token' in found) return found;
+        // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
+        if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
+      } catch (error) {
+        if (readsNothing || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+        // There are more keys under the name than a transaction may read.
+        readsNothing = true;
+      }
+    }
+  }
+
+  /** Most locks are free. In that case the transaction reads nothing, which halves its time. */
+  async #enterAndRead(value: BytesLike, limit: number): Promise<QueuePosition | Occupied> {
+    const key = this.key;
+    const prefix = this.#prefix;
+    const put: PutStep = { put: key, value, lease: this.#lease };
+    const join: Transaction = {
+      compare: [{ key, exists: false }],
+      success: [put, { range: { prefix, limit } }],
+      failure: [{ get: key }],
+    };
+    const {
+      succeeded: isAlone,
+      results: outer,
+      revision,
+    } = await retryTxn(
+      this.#kv,
+      { compare: [{ prefix, exists: false }], success: [put], failure: [{ transaction: join }] },
+      this.#lease,
+    );
+    if (isAlone) return { token: revision, sample: { contenders: [], isComplete: true } };
+    const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
+    if (!succeeded) return { earlier: results[0]?.entry };
+    const { entries = [], more = false } = results[1] ?? {};
+    return { token: revision, sample: { contenders: contendersOf(prefix, entries), isComplete: !more } };
+  }
+
+  async #enterWithoutReading(value: BytesLike): Promise<QueuePosition | Occupied> {
+    const key = this.key;
+    const put: PutStep = { put: key, value, lease: this.#lease };
+    const { succeeded, results, revision } = await retryTxn(
+      this.#kv,
+      { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
+      this.#lease,
+    );
+    return succeeded ? { token: revision } : { earlier: results[0]?.entry };
+  }
+}
+
+/** The entries that are contender keys, oldest first. */
+export function contendersOf(prefix: string, entries: readonly Entry[]): readonly Contender[] {
+  return entries
+    .filter((entry) => isContenderKey(prefix, entry))
+    .map((entry) => ({ key: entry.keyText, token: entry.createRevision, entry }))
+    .sort((a, b) => a.token - b.token);
+}
+
+function isContenderKey(prefix: string, { keyText, leaseId }: Entry): boolean {
+  return leaseId > 0 && keyText === `${prefix}${leaseId.toString(16)}`;
+}
+
+/** Reads the wait queue page by page, discarding other keys under the prefix. */
+export async function readWaitQueue(
+  kv: Pick<Kvorum, 'range'>,
+  prefix: string,
+  options: Pick<RangeOptions, 'keysOnly' | 'revision' | 'timeoutMs' | 'signal'>,
+): Promise<WaitQueueState> {
+  const range = kv.range({ prefix, ...options });
+  const contenderEntries: Entry[] = [];
+  for await (const entry of range) if (isContenderKey(prefix, entry)) contenderEntries.push(entry);
+  return { contenders: contendersOf(prefix, contenderEntries), revision: range.revision ?? 0 };
+}
+
+/** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */
+export async function guardError(
+  kv: Pick<Kvorum, 'range'>,
+  key: string,
+  error: KvorumError,
+): Promise<KvorumError> {
+  const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+  // A guard may also be a job's claim or any other key.
+  if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
+  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupMs }).catch(
+    () => undefined,
+  );
+  if (state === undefined) return error;
+  const token = state.contenders[0]?.token;
+  const now = token === undefined ? 'nobody holds it now' : `it is held under token ${token} now`;
+  return new KvorumError('GUARD_FAILED', `${error.message}; ${now}`, { details: { token } });
+}
+
+/** The write has already failed, so looking up the holder must be quick. */
+const holderLookupMs = 1_000;
+/** 1 .. 2^53-1 in hexadecimal. */
+const leaseIdPattern = /^[1-9a-f][0-9a-f]{0,13}$/;

@@ -1,0 +1,97 @@
+// A cancellation scope for a wait, which ends on an abort signal, a deadline or an explicit error such as a
+// lost lease. Ending the scope does not stop the awaited operation: the code that started it must clean it
+// up.
+
+import { KvorumError } from '../base/errors.js';
+import { isAborted, listenTo, reasonOf, stopListening } from './abort-signals.js';
+import type { ClientEngine } from './engine/engine.js';
+
+export class WaitScope {
+  readonly #stops: (() => void)[] = [];
+  readonly #waiting = new Set<(error: KvorumError) => void>();
+  #end: KvorumError | undefined;
+
+  /** The error that ended the scope, if it has ended. */
+  get end(): KvorumError | undefined {
+    return this.#end;
+  }
+
+  /** Ends the scope when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
+  endWith(signal: AbortSignal | undefined, errorOf: (cause: unknown) => KvorumError): void {
+    if (signal === undefined) return;
+    const call = { cancel: (cause: unknown): void => this.#finish(errorOf(cause)) };
+    listenTo(signal, call);
+    this.#stops.push(() => stopListening(signal, call));
+    if (isAborted(signal)) call.cancel(reasonOf(signal));
+  }
+
+  endAfter(engine: ClientEngine, timeMs: number, errorOf: () => KvorumError): void {
+    const alarm = engine.alarm(() => this.#finish(errorOf()));
+    this.#stops.push(() => alarm.clear());
+    alarm.set(engine.nowMs() + timeMs);
+  }
+
+  /**
+   * Settles like `awaited`, but rejects if the scope ends first. `onCancel` is then called to cancel the
+   * operation.
+   */
+  race<T>(awaited: Promise<T>, onCancel?: () => void): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const stop = (error: KvorumError): void => {
+        onCancel?.();
+        reject(error);
+      };
+      if (this.#end === undefined) this.#waiting.add(stop);
+      else stop(this.#end);
+      const settled = (): void => void this.#waiting.delete(stop);
+      awaited.then(resolve, reject).finally(settled);
+    });
+  }
+
+  /** Calls `listener` synchronously when the scope ends. */
+  onEnd(listener: (error: KvorumError) => void): void {
+    if (this.#end === undefined) this.#waiting.add(listener);
+    else listener(this.#end);
+  }
+
+  /** Ends the scope with `error`. */
+  stop(error: KvorumError): void {
+    this.#finish(error);
+  }
+
+  /** Removes the scope's signal listeners and timers. */
+  close(): void {
+    for (const stop of this.#stops.splice(0)) stop();
+  }
+
+  #finish(error: KvorumError): void {
+    if (this.#end !== undefined) return;
+    this.#end = error;
+    this.close();
+    for (const stop of [...this.#waiting]) stop(error);
+  }
+}
+
+export interface WaitLimits {
+  /** 0 means a single attempt. */
+  readonly waitMs: number | undefined;
+  /** The time limit of that single attempt. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Creates the scope for a recipe's wait. `what` names the recipe in error messages. */
+export function waitScopeOf(engine: ClientEngine, what: string, limits: WaitLimits): WaitScope {
+  const { waitMs, timeoutMs, signal } = limits;
+  const scope = new WaitScope();
+  scope.endWith(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));
+  if (waitMs === 0) {
+    const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes is running`;
+    scope.endAfter(engine, timeoutMs, () => new KvorumError('UNAVAILABLE', message));
+  } else if (waitMs !== undefined) {
+    const timeoutError = (): KvorumError =>
+      new KvorumError('TIMEOUT', `${what}: timed out after waiting ${waitMs} ms`);
+    scope.endAfter(engine, waitMs, timeoutError);
+  }
+  return scope;
+}

@@ -1,0 +1,60 @@
+// The pending `next` calls of an async iterator, served in order. Every `beginWait` on the engine must be
+// matched by an `endWait`.
+
+import type { KvorumError } from '../../base/errors.js';
+import type { ClientEngine } from '../engine/engine.js';
+
+interface PendingRead<T> {
+  readonly resolve: (result: IteratorResult<T, undefined>) => void;
+  readonly reject: (error: KvorumError) => void;
+}
+
+export const doneResult: IteratorResult<never, undefined> = { done: true, value: undefined };
+
+export class PendingReads<T> {
+  readonly #engine: ClientEngine;
+  readonly #waiting: PendingRead<T>[] = [];
+  #isOver = false;
+  /** Delivered only to the first caller. */
+  #error: KvorumError | undefined;
+
+  constructor(engine: ClientEngine) {
+    this.#engine = engine;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Waits for the next value or the end. */
+  wait(): Promise<IteratorResult<T, undefined>> {
+    const error = this.#error;
+    this.#error = undefined;
+    if (error !== undefined) return Promise.reject(error);
+    if (this.#isOver) return Promise.resolve(doneResult);
+    this.#engine.beginWait();
+    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+  }
+
+  /** Returns false if no caller is waiting. */
+  give(value: T): boolean {
+    const pending = this.#waiting.shift();
+    if (pending === undefined) return false;
+    this.#engine.endWait();
+    pending.resolve({ done: false, value });
+    return true;
+  }
+
+  /** Ends the iterator. CLOSED counts as a normal end. */
+  end(error: KvorumError | undefined): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#error = error?.code === 'CLOSED' ? undefined : error;
+    for (const pending of this.#waiting.splice(0)) {
+      this.#engine.endWait();
+      if (this.#error === undefined) pending.resolve(doneResult);
+      else pending.reject(this.#error);
+      this.#error = undefined;
+    }
+  }
+}

@@ -1,0 +1,108 @@
+// The apply context: the in-progress state of one log entry. It holds the state that the entry started from,
+// the effects of its commands so far, and what the next command waits for. None of it is visible until the
+// entry is fully applied.
+
+import { assert } from '../base/assert.js';
+import { Hash64 } from '../base/hash.js';
+import type { Command, CommandResult, EntryTimes, PrincipalName } from './commands.js';
+import type { Prefetch } from './operations/prefetch.js';
+import type { Session } from './tables/sessions.js';
+import type { StoreRange, StoreRecord } from './store.js';
+
+export interface EntryToApply {
+  /** Position in the log: one more than the last one applied. */
+  readonly index: number;
+  readonly term: number;
+  /** `undefined` for entries without timestamps (no-op, configuration), which have no commands either. */
+  readonly times: EntryTimes | undefined;
+  readonly commands: readonly Command[];
+  /** Only in entry 1, the bootstrap entry: the cluster's initial format level. */
+  readonly formatLevel?: number;
+  /** Only in later configuration entries: the entry's payload. */
+  readonly configuration?: Uint8Array;
+}
+
+/** The state before an entry. */
+export interface EntryBase {
+  readonly clusterTimeMs: number;
+  readonly wallTimeMs: number;
+  readonly formatLevel: number;
+  readonly stateHigh: number;
+  readonly stateLow: number;
+}
+
+/** An entry being applied. */
+export interface ApplyContext {
+  readonly index: number;
+  readonly term: number;
+  readonly clusterTimeMs: number;
+  readonly wallTimeMs: number;
+  /** The state's format level after the commands so far. */
+  formatLevel: number;
+  /** The results so far. The length is the position of the current command. */
+  readonly results: CommandResult[];
+  /** The running hash of the effects so far. */
+  readonly effects: Hash64;
+  /** The current command's prefetch, if it needs a range. */
+  load: Prefetch | undefined;
+  /** The sender of the current command; `undefined` if anonymous. */
+  principal: PrincipalName | undefined;
+  /** The session of the current command while that command is partly applied. */
+  writingFor: Session | undefined;
+  /** The range that the current command waits for. */
+  needed: StoreRange | undefined;
+}
+
+/** Starts an entry: advances the timestamps and chains its index into the state hash. */
+export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyContext {
+  const { index, term, times } = entry;
+  assert(
+    times !== undefined || entry.commands.length === 0,
+    () => `entry ${index} has commands but no times`,
+  );
+  const effects = new Hash64(base.stateHigh, base.stateLow).number(index);
+  let { clusterTimeMs, wallTimeMs, formatLevel } = base;
+  if (times !== undefined) {
+    assert(
+      Number.isSafeInteger(times.clusterTimeMs) && Number.isSafeInteger(times.wallTimeMs),
+      () => `entry ${index} has times that are not integers below 2^53`,
+    );
+    // Neither time goes backwards, whatever the leader wrote.
+    clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);
+    wallTimeMs = Math.max(wallTimeMs, times.wallTimeMs);
+    effects.number(clusterTimeMs).number(wallTimeMs);
+  }
+  if (entry.formatLevel !== undefined) {
+    assert(index === 1, () => `entry ${index} sets the initial format level, which only entry 1 may do`);
+    formatLevel = entry.formatLevel;
+    effects.number(formatLevel);
+  }
+  return {
+    index,
+    term,
+    clusterTimeMs,
+    wallTimeMs,
+    formatLevel,
+    results: [],
+    effects,
+    load: undefined,
+    principal: undefined,
+    writingFor: undefined,
+    needed: undefined,
+  };
+}
+
+/** Supplies the records that the entry waits for. Throws CORRUPT. */
+export function provideTo(context: ApplyContext, range: StoreRange, records: readonly StoreRecord[]): void {
+  const { load, needed } = context;
+  assert(
+    load !== undefined && needed !== undefined,
+    () => `entry ${context.index} is not waiting for a range`,
+  );
+  assert(
+    needed.start === range.start && needed.end === range.end && needed.limit === range.limit,
+    () => `entry ${context.index} is waiting for a different range than the one provided`,
+  );
+  context.needed = undefined;
+  load.provide(needed, records);
+}

@@ -1,0 +1,142 @@
+// Reads the contents of a backup from a store view: either all history with its revision timestamps, or only
+// the current versions. It verifies every record's checksum, reads only on demand, and holds at most one
+// page.
+
+import { assert } from '../../base/assert.js';
+import type { ByteString } from '../../base/bytes.js';
+import { failureOf } from '../records/failure.js';
+import { recordKinds } from '../record-kinds.js';
+import {
+  prefixRange,
+  historyPage,
+  revisionTimePrefix,
+  type AppliedRecord,
+  type HistoryPosition,
+  type GcProgress,
+  type Version,
+} from '../records/schema.js';
+import { readViewState } from '../snapshot/reader.js';
+import { hashHex } from '../state-hash.js';
+import type { StoreRecord, StoreView } from '../store.js';
+import { revisionTimeRecord } from '../tables/revision-times.js';
+import { CurrentVersions } from '../snapshot/current-versions.js';
+import type { SavedState } from './state.js';
+import type { SavedPart, SavedVersion } from './types.js';
+
+/**
+ * Looking up which of this many versions are current takes about two milliseconds, like decoding a history
+ * page.
+ */
+const currentPageRecords = 256;
+const revisionTimePageRecords = 1_024;
+
+/** The tables that a `BackupStateReader` needs in its view. */
+export const backupTables: readonly ByteString[] = [revisionTimePrefix];
+
+type PartRead = (error: Error | undefined, part: SavedPart | undefined) => void;
+
+export class BackupStateReader {
+  private readonly view: StoreView;
+  private readonly currentOnly: boolean;
+  private revision: number | undefined;
+  /** Set once the revision is known, if only current versions are wanted. */
+  private current: CurrentVersions | undefined;
+  private part: SavedPart['kind'] | 'over' = 'versions';
+  private position: HistoryPosition = { revision: 0, sub: 0 };
+  private lastRevisionTimeKey: ByteString = '';
+
+  /** `currentOnly` omits history. */
+  constructor(view: StoreView, currentOnly: boolean) {
+    this.view = view;
+    this.currentOnly = currentOnly;
+  }
+
+  /**
+   * Must be called first. Fails with `CORRUPT` if the applied record is missing or corrupt, or with a store
+   * error.
+   */
+  readState(done: (error: Error | undefined, state: SavedState | undefined) => void): void {
+    readViewState(this.view, (error, found) => {
+      if (found === undefined) return done(error, undefined);
+      this.revision = found.applied.revision;
+      if (this.currentOnly) this.current = new CurrentVersions(this.view, this.revision);
+      done(undefined, stateOf(found.applied, found.removal, this.currentOnly));
+    });
+  }
+
+  /** Reads the next part, which may be empty. `undefined` marks the end. Fails like `readState`. */
+  next(done: PartRead): void {
+    const { part, revision, view } = this;
+    assert(revision !== undefined && part !== 'over', 'a view is read before its state, or after its end');
+    const range =
+      part === 'versions'
+        ? historyPage(this.position, revision)
+        : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
+    const limit = this.currentOnly ? currentPageRecords : range.limit;
+    view.fetchRange({ ...range, limit }, (error, records) => {
+      if (error !== undefined) return done(error, undefined);
+      if (part === 'versions') return this.readVersions(records, done);
+      let found: SavedPart | undefined;
+      const failure = failureOf(() => {
+        found = this.revisionTimesOf(records);
+      });
+      done(failure, found);
+    });
+  }
+
+  close(): void {
+    this.view.close();
+  }
+
+  private readVersions(records: readonly StoreRecord[], done: PartRead): void {
+    let versions: Version[] = [];
+    const failure = failureOf(() => {
+      versions = records.map(({ key, value }) => recordKinds.version.decode(key, value));
+    });
+    if (failure !== undefined) return done(failure, undefined);
+    const last = versions.at(-1);
+    if (last === undefined) this.part = this.currentOnly ? 'over' : 'moments';
+    else this.position = { revision: last.modRevision, sub: last.sub };
+    if (this.part === 'over') return done(undefined, undefined);
+    const deliver = (error: Error | undefined, kept: readonly Version[]): void =>
+      done(error, error === undefined ? { kind: 'versions', versions: kept.map(savedOf) } : undefined);
+    if (this.current === undefined) deliver(undefined, versions);
+    else this.current.select(versions, deliver);
+  }
+
+  private revisionTimesOf(records: readonly StoreRecord[]): SavedPart | undefined {
+    const last = records.at(-1);
+    if (last === undefined) {
+      this.part = 'over';
+      return undefined;
+    }
+    this.lastRevisionTimeKey = last.key;
+    return {
+      kind: 'moments',
+      moments: records.map(({ key, value }) => revisionTimeRecord.decode(key, value)),
+    };
+  }
+}
+
+function stateOf(applied: AppliedRecord, removal: GcProgress, currentOnly: boolean): SavedState {
+  const { appliedIndex: index, term, revision, contentHigh, contentLow } = applied;
+  const { formatLevel, clusterTimeMs, wallTimeMs, supersededBytes } = applied;
+  const compacted = Math.max(applied.compactedRevision, removal.begun);
+  return {
+    index,
+    term,
+    revision,
+    compactedRevision: currentOnly ? revision : compacted,
+    formatLevel,
+    clusterTimeMs,
+    wallTimeMs,
+    contentHash: hashHex(contentHigh, contentLow),
+    supersededBytes,
+  };
+}
+
+/** Copies field by field for speed, since this runs for every record in a backup. */
+function savedOf(found: Version): SavedVersion {
+  const { modRevision: revision, sub, key, deleted, value, createRevision, version, leaseId } = found;
+  return { revision, sub, key, deleted, value, createRevision, version, leaseId };
+}

@@ -1,0 +1,25 @@
+// The logical contents of a backup, from which a restore builds a store. They describe what was written, not
+// the store's layout, so any later version can restore them.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { LeaseId, Revision } from '../commands.js';
+import type { HistoryPosition } from '../records/schema.js';
+import type { RevisionTime } from '../tables/revision-times.js';
+
+/**
+ * One version of a key, or its deletion. A deletion has an empty value and 0 in the fields that describe one.
+ */
+export interface SavedVersion extends HistoryPosition {
+  readonly key: ByteString;
+  readonly deleted: boolean;
+  readonly value: Uint8Array;
+  readonly createRevision: Revision;
+  readonly version: number;
+  /** The lease that the key was attached to, or 0. The lease itself is not backed up. */
+  readonly leaseId: LeaseId;
+}
+
+/** Parts are in ascending order: all versions, then all revision timestamps. */
+export type SavedPart =
+  | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
+  | { readonly kind: 'moments'; readonly moments: readonly RevisionTime[] };

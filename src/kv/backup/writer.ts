@@ -1,0 +1,345 @@
+// Builds the store of a new cluster from a backup. The data is preserved, but no client can mistake the new
+// cluster for the old one: all revisions rise by at least 2^32 and earlier ones count as compacted, sessions
+// and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
+// from release a046669 (`keepsRevisions`) keeps the revision numbers.
+//
+// An incomplete backup never produces a store. Version numbers reveal gaps in a key's history, and the
+// content hash reveals any other missing record.
+
+import type { ByteString } from '../../base/bytes.js';
+import { Hash64 } from '../../base/hash.js';
+import { KvorumError } from '../../base/errors.js';
+import { kvLimits, type LeaseId, type Revision } from '../commands.js';
+import { checkKnownLevel, type Software } from '../format-level.js';
+import { noSkipLinks, skipsOf } from '../records/skip-list.js';
+import {
+  appliedKey,
+  decodeLive,
+  decodeTombstone,
+  encodeApplied,
+  encodeGcProgress,
+  liveKey,
+  gcProgressKey,
+  tombstoneKey,
+  versionKey,
+  type Head,
+  type Version,
+} from '../records/schema.js';
+import { decodeVersion, encodeVersion, newestOf } from '../records/version-record.js';
+import { lossMarginMin, marginAfterLoss, mayEndGap, revisionStep } from '../revision-gaps.js';
+import { pushHead, type KeyChange } from '../snapshot/writer.js';
+import { ContentHash, hashDeletion, hashHex, hashRecord } from '../state-hash.js';
+import type { OrderedStore, StoreOperation } from '../store.js';
+import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
+import { hashTableRecord } from '../tables/table.js';
+import type { SavedState } from './state.js';
+import type { SavedPart, SavedVersion } from './types.js';
+
+/** The minimum revision increase. No cluster writes this much after its last backup. */
+export const revisionsRaisedByMin = lossMarginMin;
+/** Revisions rise by a multiple of this, which is more than a cluster writes in a second. */
+export const secondRevisions = revisionStep;
+/** Longer than a session's TTL plus the time by which its creation may be ahead of cluster time. */
+const clusterTimeJumpMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
+
+/** The state of the store once the restore is complete. */
+export interface RestoredState {
+  /** The log of the new cluster begins after this entry. */
+  readonly index: number;
+  readonly term: number;
+  readonly revision: Revision;
+  readonly formatLevel: number;
+  readonly clusterTimeMs: number;
+}
+
+interface RestoredChange extends KeyChange {
+  /** The hash of the key's latest state in the original cluster; (0, 0) for a deletion. */
+  savedHash: readonly [high: number, low: number];
+}
+
+/**
+ * Call `take` for each part in order, then `endLeases` until it returns false, then `end`. The batch may be
+ * taken after any of these calls, and must then be written before the next call. Every call throws `CORRUPT`
+ * if the backup is incomplete.
+ */
+export class RestoreWriter {
+  private readonly store: Pick<OrderedStore, 'getSync'>;
+  private readonly saved: SavedState;
+  private readonly formatLevel: number;
+  private readonly compactedRevision: Revision;
+  private readonly clusterTimeMs: number;
+  private readonly wallTimeMs: number;
+  private readonly raisedBy: number;
+  private revision: Revision;
+  private lastRevision: Revision = 0;
+  /** Content hashes of the live keys, with the new and with the original revisions. */
+  private readonly content = new ContentHash();
+  private readonly savedContent = new ContentHash();
+  private readonly tables = new ContentHash();
+  private supersededBytes: number;
+  /** The keys of each lease, which are deleted at the end. */
+  private readonly leased = new Map<LeaseId, Set<ByteString>>();
+  private isComplete = false;
+  private hasTombstones = false;
+  private operations: StoreOperation[] = [];
+  private readonly changes = new Map<ByteString, RestoredChange>();
+  private bytes = 0;
+
+  /**
+   * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
+   * backup's format level is unsupported.
+   */
+  constructor(
+    store: Pick<OrderedStore, 'getSync'>,
+    saved: SavedState,
+    wallTimeMs: number,
+    software: Software,
+  ) {
+    checkKnownLevel(saved.formatLevel, software, 'the backup has');
+    this.store = store;
+    this.saved = saved;
+    const isMigration = saved.keepsRevisions === true;
+    this.raisedBy = isMigration ? 0 : marginAfterLoss(saved.revision, wallTimeMs);
+    // A restore compacts, which needs its level. A migrated cluster has no older nodes, so it starts like a new one.
+    const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
+    this.formatLevel = Math.max(saved.formatLevel, levelMin);
+    this.compactedRevision = saved.compactedRevision + this.raisedBy;
+    this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;
+    this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
+    this.revision = saved.revision + this.raisedBy;
+    this.supersededBytes = saved.supersededBytes;
+    if (this.revision + revisionsRaisedByMin > Number.MAX_SAFE_INTEGER || saved.index === 0) {
+      throw incompleteBackup(`entry ${saved.index} and revision ${saved.revision} are not valid`);
+    }
+  }
+
+  /** The estimated size of the pending batch. */
+  get batchBytes(): number {
+    return this.bytes;
+  }
+
+  takeBatch(): StoreOperation[] {
+    const { operations } = this;
+    for (const [key, change] of this.changes) {
+      pushHead(operations, key, change);
+      this.hasTombstones ||= change.head.deleted;
+    }
+    this.operations = [];
+    this.changes.clear();
+    this.bytes = 0;
+    return operations;
+  }
+
+  take(part: SavedPart): void {
+    if (part.kind === 'versions') {
+      for (const version of part.versions) this.takeVersion(version);
+    } else {
+      for (const revisionTime of part.moments) {
+        this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.raisedBy });
+      }
+    }
+  }
+
+  /** Deletes leased keys, using one revision per lease. Returns false when none remain. */
+  endLeases(): boolean {
+    if (!this.isComplete) this.endVersions();
+    for (const id of [...this.leased.keys()].sort((a, b) => a - b)) {
+      const keys = [...(this.leased.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
+      this.revision++;
+      for (const [sub, key] of keys.entries()) this.write({ ...deletion, revision: this.revision, sub, key });
+      if (this.operations.length >= kvLimits.commandKeysMax) break;
+    }
+    return this.leased.size > 0;
+  }
+
+  /** Finishes the restore. Once the last batch is written, a node can start on the store. */
+  end(): RestoredState {
+    const { index, term } = this.saved;
+    const { revision, formatLevel, clusterTimeMs, wallTimeMs, compactedRevision } = this;
+    const { content, tables, supersededBytes } = this;
+    const state = new Hash64(content.high, content.low).number(revision).number(index).words();
+    const applied = encodeApplied({
+      appliedIndex: index,
+      term,
+      stateHigh: state[0],
+      stateLow: state[1],
+      contentHigh: content.high,
+      contentLow: content.low,
+      revision,
+      clusterTimeMs,
+      wallTimeMs,
+      formatLevel,
+      tablesHigh: tables.high,
+      tablesLow: tables.low,
+      compactedRevision,
+      supersededBytes,
+    });
+    // Some compacted history may still be present. The node's normal garbage collection removes it.
+    const removal = encodeGcProgress({ begun: compactedRevision, done: 0 });
+    this.operations.push({ type: 'put', key: gcProgressKey, value: removal });
+    this.operations.push({ type: 'put', key: appliedKey, value: applied });
+    return { index, term, revision, formatLevel, clusterTimeMs };
+  }
+
+  private takeVersion({
+    revision,
+    sub,
+    key,
+    deleted,
+    value,
+    createRevision,
+    version,
+    leaseId,
+  }: SavedVersion): void {
+    this.lastRevision = revision;
+    const hash = deleted ? none : hashRecord(key, value, createRevision, revision, version, leaseId);
+    // Field by field, because spreading is ten times slower and this runs for every version.
+    const raised: SavedVersion = {
+      revision: revision + this.raisedBy,
+      sub,
+      key,
+      deleted,
+      value,
+      createRevision: deleted ? 0 : createRevision + this.raisedBy,
+      version,
+      leaseId,
+    };
+    this.write(raised, hash);
+  }
+
+  /** Makes the version the head of its key. `savedHash` is its hash in the original cluster. */
+  private write(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = none): void {
+    const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
+    const known = this.changes.get(key);
+    const before = known === undefined ? this.storedHead(saved) : known.before;
+    const replaced = known === undefined ? before : known.head;
+    if (!this.follows(saved, replaced)) throw incompleteBackup(`a version of key ${nameOf(key)} is missing`);
+    if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
+    const historyLength = (replaced?.historyLength ?? 0) + 1;
+    const milestones = replaced?.milestones ?? noSkipLinks;
+    const [hashHigh, hashLow] = deleted
+      ? hashDeletion(key, revision)
+      : hashRecord(key, value, createRevision, revision, version, leaseId);
+    const next: Version = {
+      key,
+      deleted,
+      value,
+      modRevision: revision,
+      sub,
+      createRevision,
+      version,
+      leaseId,
+      valueBytes: value.length,
+      hashHigh,
+      hashLow,
+      historyLength,
+      milestones: noSkipLinks,
+      previousRevision: replaced?.modRevision ?? 0,
+      previousSub: replaced?.sub ?? 0,
+      previousValueBytes: replaced?.valueBytes ?? 0,
+      skips: skipsOf(historyLength, milestones),
+    };
+    if (!deleted) {
+      this.content.add(hashHigh, hashLow);
+      this.savedContent.add(...savedHash);
+      if (leaseId !== 0) this.attach(leaseId, key);
+    }
+    const record = encodeVersion(next);
+    this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
+    this.bytes += record.length + key.length;
+    this.changes.set(key, { before, head: newestOf(next, milestones), savedHash });
+  }
+
+  /** Whether the version directly follows the key's current head. */
+  private follows({ deleted, revision, createRevision, version }: SavedVersion, replaced?: Head): boolean {
+    const isLive = replaced?.deleted === false;
+    if (deleted) return isLive;
+    // Compacted history may have gaps. There, only the final state of the key matters.
+    if (revision <= this.compactedRevision) return true;
+    if (!isLive) return version === 1 && createRevision === revision;
+    return version === replaced.version + 1 && createRevision === replaced.createRevision;
+  }
+
+  /** Removes a superseded head from the content hashes and from its lease. */
+  private replace(key: ByteString, head: Head, knownHash: RestoredChange['savedHash'] | undefined): void {
+    this.content.subtract(head.hashHigh, head.hashLow);
+    if (!this.isComplete) this.savedContent.subtract(...(knownHash ?? this.savedHashOf(key, head)));
+    const keys = this.leased.get(head.leaseId);
+    keys?.delete(key);
+    if (keys?.size === 0) this.leased.delete(head.leaseId);
+  }
+
+  private savedHashOf(key: ByteString, head: Head): RestoredChange['savedHash'] {
+    const { modRevision, sub, createRevision, version, leaseId } = head;
+    const { value } = decodeVersion(this.store.getSync(versionKey(modRevision, sub)), key, modRevision, sub);
+    return hashRecord(
+      key,
+      value,
+      createRevision - this.raisedBy,
+      modRevision - this.raisedBy,
+      version,
+      leaseId,
+    );
+  }
+
+  private attach(id: LeaseId, key: ByteString): void {
+    const keys = this.leased.get(id) ?? new Set();
+    this.leased.set(id, keys.add(key));
+  }
+
+  /** The state of a key before the batch. */
+  private storedHead({ key, deleted, version }: SavedVersion): Head | undefined {
+    // A key that is being created can only have a tombstone.
+    if (deleted || version > 1) {
+      const live = this.store.getSync(liveKey(key));
+      if (live !== undefined) return decodeLive(live, liveKey(key));
+    }
+    if (!this.hasTombstones) return undefined;
+    const tombstone = this.store.getSync(tombstoneKey(key));
+    return tombstone === undefined ? undefined : decodeTombstone(tombstone, tombstoneKey(key));
+  }
+
+  private addRevisionTime(revisionTime: RevisionTime): void {
+    const key = revisionTimeKey(revisionTime);
+    const value = revisionTimeRecord.encode(revisionTime);
+    this.tables.add(...hashTableRecord(key, value));
+    this.operations.push({ type: 'put', key, value });
+    this.bytes += key.length + value.length;
+  }
+
+  /** Verifies the backup's revision and content hash after its last part. */
+  private endVersions(): void {
+    const { saved, savedContent, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
+    const found = hashHex(savedContent.high, savedContent.low);
+    const isRaised = mayEndGap(saved.revision);
+    const hasLastRevision =
+      lastRevision === saved.revision || saved.revision <= saved.compactedRevision || isRaised;
+    if (!hasLastRevision || found !== saved.contentHash) {
+      throw incompleteBackup(
+        hasLastRevision
+          ? `its keys have content hash ${found}, expected ${saved.contentHash}`
+          : `it ends at revision ${lastRevision}, expected ${saved.revision}`,
+      );
+    }
+    this.isComplete = true;
+    // The revisions that delete leased keys get the time of the restore.
+    if (this.leased.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
+  }
+}
+
+const none = [0, 0] as const;
+const deletion = {
+  deleted: true,
+  value: new Uint8Array(0),
+  createRevision: 0,
+  version: 0,
+  leaseId: 0,
+} as const;
+
+function nameOf(key: ByteString): string {
+  return JSON.stringify(key.slice(0, 100));
+}
+
+function incompleteBackup(what: string): KvorumError {
+  return new KvorumError('CORRUPT', `the backup is incomplete or corrupt: ${what}`);
+}

@@ -1,0 +1,202 @@
+// Garbage collection of compacted history. Deletes every version superseded at or before the compacted
+// revision, and every tombstone up to it. It makes one pass in revision order, using the `G/` records of each
+// flush and scanning history where there are none.
+//
+// Each node collects independently and invisibly. It never deletes a version that is live at the compacted
+// revision, and never goes beyond the compacted revision of the durable state.
+
+import { assert } from '../base/assert.js';
+import type { ByteString } from '../base/bytes.js';
+import type { Done } from '../base/env.js';
+import type { Revision } from './commands.js';
+import { failureOf } from './records/failure.js';
+import {
+  decodeTombstone,
+  encodeGcProgress,
+  historyPage,
+  noGcProgress,
+  positionOf,
+  gcProgressKey,
+  subMax,
+  supersededEnd,
+  tombstoneKey,
+  versionKey,
+  type HistoryPosition,
+  type GcProgress,
+} from './records/schema.js';
+import { decodeSuperseded, supersededKey, type Superseding } from './records/superseded.js';
+import { decodeVersion, keyOfVersion } from './records/version-record.js';
+import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
+
+/** Records deleted per batch. A revision is never split, so a batch may hold more. */
+const sliceRecords = 8_192;
+
+/** One batch of deletions, covering history through a revision. */
+interface Slice {
+  through: Revision;
+  readonly superseded: HistoryPosition[];
+  readonly deletions: HistoryPosition[];
+  /** The keys of `G/` records that are fully processed. */
+  readonly supersededKeys: ByteString[];
+}
+
+export class GarbageCollector {
+  private readonly store: OrderedStore;
+  private readonly compactedRevision: () => Revision;
+  /** The progress recorded in the store. */
+  private stored: GcProgress = noGcProgress;
+  /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
+  private collectedThrough: Revision = 0;
+  /** The next batch, ready to be written. */
+  private slice: Slice | undefined;
+  private gathering = false;
+
+  /** `compactedRevision` returns the compacted revision of the durable state. */
+  constructor(store: OrderedStore, compactedRevision: () => Revision) {
+    this.store = store;
+    this.compactedRevision = compactedRevision;
+  }
+
+  /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
+  begin(stored: GcProgress): void {
+    this.stored = stored;
+    this.collectedThrough = stored.done;
+  }
+
+  /** History records through this revision may be missing from the store. */
+  get begun(): Revision {
+    return this.stored.begun;
+  }
+
+  /** Whether there is work to do and no batch is in progress. */
+  get isDue(): boolean {
+    if (this.gathering || this.slice !== undefined) return false;
+    return this.collectedThrough < this.compactedRevision() || this.stored.done !== this.stored.begun;
+  }
+
+  /** Collects the next batch. `done` gets CORRUPT or a store error. */
+  gather(done: Done): void {
+    assert(this.isDue, 'garbage collection is not due');
+    this.gathering = true;
+    const slice: Slice = {
+      through: this.collectedThrough,
+      superseded: [],
+      deletions: [],
+      supersededKeys: [],
+    };
+    this.readSuperseded(slice, this.compactedRevision(), (error) => {
+      this.gathering = false;
+      if (error === undefined) this.slice = slice;
+      done(error);
+    });
+  }
+
+  /**
+   * Returns the collected batch. It must be written unchanged, with no other batch between this call and its
+   * completion.
+   */
+  take(): Iterable<StoreOperation> {
+    const { slice, collectedThrough } = this;
+    assert(slice !== undefined, 'no garbage collection batch was gathered');
+    const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
+    // A restore or an interrupted removal may have left gaps beyond this slice.
+    const begun = Math.max(this.stored.begun, slice.through);
+    this.stored = { begun, done: isEmpty ? slice.through : collectedThrough };
+    const { store, stored } = this;
+    return { [Symbol.iterator]: () => operationsOf(store, slice, stored) };
+  }
+
+  /** Records that the batch is durable. */
+  written(): void {
+    assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
+    this.collectedThrough = this.slice.through;
+    this.slice = undefined;
+  }
+
+  /** Reads `G/` records until the slice is full. */
+  private readSuperseded(slice: Slice, compacted: Revision, done: Done): void {
+    if (slice.through >= compacted || countOf(slice) >= sliceRecords) return done(undefined);
+    const start = supersededKey(slice.through + 1);
+    this.store.fetchRange({ start, end: supersededEnd, limit: 1, reverse: false }, (error, [record]) => {
+      if (error !== undefined) return done(error);
+      let listedFrom: Revision = Infinity;
+      const corruption = failureOf(() => {
+        if (record !== undefined) listedFrom = takeSuperseded(slice, record, compacted);
+      });
+      if (corruption !== undefined) return done(corruption);
+      // Earlier revisions have no `G/` record: an older release wrote them, or they came with a snapshot.
+      const unlistedThrough = Math.min(listedFrom - 1, compacted);
+      if (slice.through >= unlistedThrough) return this.readSuperseded(slice, compacted, done);
+      this.readHistory(slice, { revision: slice.through, sub: subMax }, unlistedThrough, done);
+    });
+  }
+
+  /** Scans history after `position` until the slice is full, stopping at a revision boundary. */
+  private readHistory(slice: Slice, position: HistoryPosition, through: Revision, done: Done): void {
+    this.store.fetchRange(historyPage(position, through), (error, records) => {
+      if (error !== undefined) return done(error);
+      let next = position;
+      let isFull = false;
+      const corruption = failureOf(() => {
+        for (const { key: storeKey, value } of records) {
+          const here = positionOf(storeKey) ?? position;
+          isFull = here.revision > next.revision && countOf(slice) >= sliceRecords;
+          if (isFull) return;
+          next = here;
+          const { revision, sub } = here;
+          const { deleted, previousRevision, previousSub } = decodeVersion(value, undefined, revision, sub);
+          takeVersion(slice, { revision, sub, deleted, previousRevision, previousSub });
+        }
+      });
+      if (corruption !== undefined) return done(corruption);
+      slice.through = isFull ? next.revision : through;
+      if (isFull || records.length === 0) done(undefined);
+      else this.readHistory(slice, next, through, done);
+    });
+  }
+}
+
+function countOf({ superseded, deletions }: Slice): number {
+  return superseded.length + deletions.length;
+}
+
+function takeVersion(slice: Slice, version: Superseding): void {
+  const { revision, sub, deleted, previousRevision, previousSub } = version;
+  if (previousRevision !== 0) slice.superseded.push({ revision: previousRevision, sub: previousSub });
+  if (deleted) slice.deletions.push({ revision, sub });
+}
+
+/** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
+function takeSuperseded(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
+  const { first, last, versions } = decodeSuperseded(key, value);
+  if (first > slice.through + 1) return first;
+  for (const version of versions) {
+    if (version.revision > slice.through && version.revision <= compacted) takeVersion(slice, version);
+  }
+  if (last <= compacted) slice.supersededKeys.push(key);
+  slice.through = Math.min(last, compacted);
+  return first;
+}
+
+function* operationsOf(
+  store: OrderedStore,
+  { superseded, deletions, supersededKeys }: Slice,
+  stored: GcProgress,
+): Generator<StoreOperation> {
+  yield { type: 'put', key: gcProgressKey, value: encodeGcProgress(stored) };
+  for (const key of supersededKeys) yield { type: 'delete', key };
+  for (const { revision, sub } of deletions) {
+    const storeKey = versionKey(revision, sub);
+    const record = store.getSync(storeKey);
+    // An earlier process deleted it and exited before recording its progress.
+    if (record === undefined) continue;
+    const deletedKey = tombstoneKey(keyOfVersion(record, storeKey));
+    const tombstone = store.getSync(deletedKey);
+    // The key may have been recreated or deleted again since.
+    const isNewest =
+      tombstone !== undefined && decodeTombstone(tombstone, deletedKey).modRevision === revision;
+    if (isNewest) yield { type: 'delete', key: deletedKey };
+  }
+  for (const { revision, sub } of superseded) yield { type: 'delete', key: versionKey(revision, sub) };
+  for (const { revision, sub } of deletions) yield { type: 'delete', key: versionKey(revision, sub) };
+}

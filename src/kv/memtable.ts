@@ -1,0 +1,270 @@
+// A memtable: a few seconds of versions in revision order, which are flushed to the store as one batch. Small
+// versions are stored as encoded records in blocks that later memtables reuse. As objects they would live
+// just long enough to reach V8's old generation, leaving 700 bytes of garbage there per put. Because blocks
+// are reused, only the flush batch may receive views into them.
+
+import { lowerBound, pooledBytes, wordAt, writeWord, type ByteString } from '../base/bytes.js';
+import type { KeySpan, Revision } from './commands.js';
+import { checksumBytes, writeChecksum } from './records/checksum.js';
+import {
+  encodeLive,
+  encodeTombstone,
+  headBytes,
+  liveKey,
+  readHead,
+  tombstoneKey,
+  versionKey,
+  writeHead,
+  type Head,
+  type HistoryPosition,
+  type Version,
+} from './records/schema.js';
+import {
+  encodeSuperseded,
+  supersededKey,
+  SupersededWriter,
+  type SupersededRecord,
+} from './records/superseded.js';
+import {
+  encodeVersion,
+  readVersion,
+  supersedingOf,
+  versionRecordBytes,
+  writeVersion,
+} from './records/version-record.js';
+import type { StoreOperation } from './store.js';
+
+/** Up to this many new keys are kept unsorted and searched linearly. More are merged into the sorted keys. */
+const unsortedKeysMax = 256;
+/** The bytes that a version adds to a flush, in addition to its key (twice) and value. */
+const versionOverheadBytes = 160;
+
+const blockBytes = 65_536;
+/** A version with a larger value stays an object, because copying it for each reader would cost more. */
+const packedValueBytesMax = 1_024;
+/** The size of the pool of reusable blocks: 16 MiB. */
+const spareBlocksMax = 256;
+
+// Layout of a version in a block: u32 start of its `V/` record, u32 end of that record, its `L/` record
+// (whose checksum is added at flush time), then the `V/` record.
+const endAt = 4;
+const headAt = 8;
+
+/**
+ * A version object, or the address of a packed version: block number times `blockBytes`, plus the offset in
+ * the block.
+ */
+type StoredVersion = Version | number;
+
+export class Memtable {
+  /** The estimated size of this memtable in the flush batch. */
+  bytes = 0;
+  private readonly spareBlocks: Buffer[];
+  private readonly blocks: Buffer[] = [];
+  /** Bytes used in the last block. */
+  private usedBytes = blockBytes;
+  // Three columns of one table, ascending by revision and sub.
+  private readonly revisions: Revision[] = [];
+  private readonly subs: number[] = [];
+  private readonly versions: StoredVersion[] = [];
+  /** The newest version or tombstone of each key. */
+  private readonly heads = new Map<ByteString, StoredVersion>();
+  /** Keys that have or had a tombstone, so the store may hold a `T/` record for them. */
+  private readonly onceDeleted = new Set<ByteString>();
+  /** Invariant: `sorted` and `unsorted` together are the keys of `heads`, each once. */
+  private sorted: ByteString[] = [];
+  private unsorted: ByteString[] = [];
+
+  /** `spareBlocks` is shared by all memtables of a state machine. */
+  constructor(spareBlocks: Buffer[]) {
+    this.spareBlocks = spareBlocks;
+  }
+
+  get firstRevision(): Revision | undefined {
+    return this.revisions[0];
+  }
+
+  /** Must be called only on the active memtable. */
+  add(version: Version): void {
+    const { key, valueBytes } = version;
+    const stored = valueBytes > packedValueBytesMax ? version : this.pack(version);
+    this.revisions.push(version.modRevision);
+    this.subs.push(version.sub);
+    this.versions.push(stored);
+    const { size } = this.heads;
+    this.heads.set(key, stored);
+    if (this.heads.size > size) this.unsorted.push(key);
+    if (version.deleted) this.onceDeleted.add(key);
+    this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
+  }
+
+  /** Notes that the key just added had a tombstone, whose `T/` record an earlier flush may have written. */
+  clearTombstone(key: ByteString): void {
+    this.onceDeleted.add(key);
+  }
+
+  /** The key's latest state in this memtable. */
+  head(key: ByteString): Head | undefined {
+    const stored = this.heads.get(key);
+    return stored === undefined ? undefined : this.headOf(stored);
+  }
+
+  /** Like `head`, with the value and the link to the previous version. */
+  newest(key: ByteString): Version | undefined {
+    const stored = this.heads.get(key);
+    return stored === undefined ? undefined : this.versionOf(stored);
+  }
+
+  versionAt(revision: Revision, sub: number): Version | undefined {
+    const at = this.indexOf(revision, sub);
+    if (this.revisions[at] !== revision || this.subs[at] !== sub) return undefined;
+    return this.versionOf(this.versions[at] as StoredVersion);
+  }
+
+  /**
+   * Appends up to `limit` versions to `versions`, in order, from after `position` through revision `through`.
+   */
+  collectVersions(position: HistoryPosition, through: Revision, limit: number, versions: Version[]): void {
+    const first = this.indexOf(position.revision, position.sub + 1);
+    const end = Math.min(first + limit, this.indexOf(through + 1, 0));
+    for (let at = first; at < end; at++) versions.push(this.versionOf(this.versions[at] as StoredVersion));
+  }
+
+  /** Yields the newest first. */
+  *versionsAfter(revision: Revision): Generator<Version> {
+    const first = this.indexOf(revision + 1, 0);
+    for (let at = this.versions.length - 1; at >= first; at--)
+      yield this.versionOf(this.versions[at] as StoredVersion);
+  }
+
+  /**
+   * Appends the first keys of the span (the last, if `reverse`) to `keys`: at least `limit`, if that many
+   * exist.
+   */
+  collectKeys(span: KeySpan, limit: number, reverse: boolean, keys: ByteString[]): void {
+    if (this.unsorted.length > unsortedKeysMax) this.mergeUnsorted();
+    const { start, end } = span;
+    let from = lowerBound(this.sorted, start);
+    let to = end === undefined ? this.sorted.length : lowerBound(this.sorted, end);
+    if (reverse) from = Math.max(from, to - limit);
+    else to = Math.min(to, from + limit);
+    for (let i = from; i < to; i++) keys.push(this.sorted[i] as ByteString);
+    for (const key of this.unsorted) {
+      if (key >= start && (end === undefined || key < end)) keys.push(key);
+    }
+  }
+
+  /**
+   * Yields the `V/`, `L/` and `T/` operations that bring the store to this memtable's state, followed by
+   * `last`. They are generated lazily because a large flush is written in slices. The memtable must be
+   * frozen. The bytes stay valid until `release`.
+   */
+  *operations(last: readonly StoreOperation[]): Generator<StoreOperation> {
+    const superseded = new SupersededWriter();
+    for (let at = 0; at < this.versions.length; at++) {
+      const revision = this.revisions[at] as Revision;
+      const sub = this.subs[at] as number;
+      const value = this.versionRecordOf(this.versions[at] as StoredVersion);
+      yield { type: 'put', key: versionKey(revision, sub), value };
+      const full = superseded.add(supersedingOf(value, revision, sub));
+      if (full !== undefined) yield supersededOperation(full);
+    }
+    const rest = superseded.end();
+    if (rest !== undefined) yield supersededOperation(rest);
+    for (const { 0: key, 1: stored } of this.heads) {
+      const wasDeleted = this.onceDeleted.has(key);
+      if (wasDeleted && this.headOf(stored).deleted) {
+        yield { type: 'delete', key: liveKey(key) };
+        yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.headOf(stored)) };
+      } else {
+        yield { type: 'put', key: liveKey(key), value: this.liveRecordOf(stored) };
+        if (wasDeleted) yield { type: 'delete', key: tombstoneKey(key) };
+      }
+    }
+    yield* last;
+  }
+
+  /** Returns the blocks to the pool. The memtable must not be read afterwards. */
+  release(): void {
+    for (const block of this.blocks.splice(0)) {
+      if (this.spareBlocks.length < spareBlocksMax) this.spareBlocks.push(block);
+    }
+  }
+
+  private pack(version: Version): number {
+    const versionAt = headAt + headBytes(version) + checksumBytes;
+    const length = versionAt + versionRecordBytes(version);
+    if (this.usedBytes + length > blockBytes) {
+      this.blocks.push(this.spareBlocks.pop() ?? pooledBytes(blockBytes));
+      this.usedBytes = 0;
+    }
+    const number = this.blocks.length - 1;
+    const block = this.blocks[number] as Buffer;
+    const at = this.usedBytes;
+    this.usedBytes += length;
+    writeWord(block, at + versionAt, at);
+    writeWord(block, at + length, at + endAt);
+    writeHead(block, version, at + headAt);
+    writeVersion(block, version, at + versionAt);
+    return number * blockBytes + at;
+  }
+
+  private blockOf(address: number): Buffer {
+    return this.blocks[Math.floor(address / blockBytes)] as Buffer;
+  }
+
+  private headOf(stored: StoredVersion): Head {
+    return typeof stored === 'number'
+      ? readHead(this.blockOf(stored), (stored % blockBytes) + headAt)
+      : stored;
+  }
+
+  private versionOf(stored: StoredVersion): Version {
+    if (typeof stored !== 'number') return stored;
+    const block = this.blockOf(stored);
+    return readVersion(block, wordAt(block, stored % blockBytes), this.headOf(stored));
+  }
+
+  private versionRecordOf(stored: StoredVersion): Uint8Array {
+    if (typeof stored !== 'number') return encodeVersion(stored);
+    const block = this.blockOf(stored);
+    const at = stored % blockBytes;
+    return block.subarray(wordAt(block, at), wordAt(block, at + endAt));
+  }
+
+  private liveRecordOf(stored: StoredVersion): Uint8Array {
+    if (typeof stored !== 'number') return encodeLive(stored);
+    const block = this.blockOf(stored);
+    const at = stored % blockBytes;
+    return writeChecksum(block.subarray(at + headAt, wordAt(block, at)));
+  }
+
+  /** The index of the first version at or after (`revision`, `sub`). */
+  private indexOf(revision: Revision, sub: number): number {
+    let low = 0;
+    let high = this.revisions.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const found = this.revisions[middle] as Revision;
+      if (found < revision || (found === revision && (this.subs[middle] as number) < sub)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  private mergeUnsorted(): void {
+    // Both runs are sorted, which V8's merge sort detects, so this is close to linear.
+    this.sorted = this.sorted.concat(this.unsorted.sort(compareKeys)).sort(compareKeys);
+    this.unsorted = [];
+  }
+}
+
+/** Writes a record of superseded versions, which garbage collection reads instead of scanning history. */
+function supersededOperation(superseded: SupersededRecord): StoreOperation {
+  return { type: 'put', key: supersededKey(superseded.last), value: encodeSuperseded(superseded) };
+}
+
+/** Byte order, which for ByteStrings is the order of `<`. */
+export function compareKeys(a: ByteString, b: ByteString): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}

@@ -1,0 +1,354 @@
+// The stack of memtables over the store. It holds what is applied but not yet known to be durable. Entries go
+// into the active memtable, and a flush freezes it into one batch.
+//
+// A flushed memtable is dropped once no fetch that started before the batch became durable is open, because
+// such a fetch may have missed the batch. Memtables are dropped oldest first; otherwise an older one would
+// hide newer data.
+
+import { assert, defined } from '../base/assert.js';
+import type { ByteString } from '../base/bytes.js';
+import type { KeyRecord, KeySpan, Revision } from './commands.js';
+import {
+  decodeLive,
+  decodeTombstone,
+  liveKey,
+  tombstoneKey,
+  versionKey,
+  withoutPrefix,
+  type Head,
+  type HistoryPosition,
+  type Version,
+} from './records/schema.js';
+import { KeyCache } from './key-cache.js';
+import { PrefixCache } from './prefix-cache.js';
+import { compareKeys, Memtable } from './memtable.js';
+import type { OrderedStore, StoreRecord } from './store.js';
+import { decodeVersion, toRecord, verified } from './records/version-record.js';
+
+/** Identifies an open fetch. It is released once the fetched records have been merged. */
+export type Hold = number;
+
+/** The newest state of a key within a range. */
+export interface Candidate {
+  readonly key: ByteString;
+  readonly head: Head;
+  /** The full version, with its value and the link to its predecessor, if a memtable has it. */
+  readonly version: Version | undefined;
+}
+
+export interface Merged {
+  /** The part of the span for which the candidates are complete: its start, or its end for a reverse scan. */
+  readonly covered: KeySpan;
+  /** In ascending order, even for a reverse scan. Includes tombstones. */
+  readonly candidates: Candidate[];
+}
+
+/**
+ * A merged view of the active memtable, the one being flushed, those pinned by open fetches, and the store.
+ */
+export class Memtables {
+  private readonly store: OrderedStore;
+  private readonly spareBlocks: Buffer[] = [];
+  private activeMemtable = new Memtable(this.spareBlocks);
+  private frozenMemtable: Memtable | undefined;
+  /** All memtables, newest first: active, frozen, then durable. */
+  private readonly memtables: Memtable[] = [this.activeMemtable];
+  /** For each durable memtable, oldest first: the first hold that does not need it. */
+  private readonly neededBefore: Hold[] = [];
+  private readonly openHolds = new Set<Hold>();
+  private nextHold: Hold = 1;
+  private readonly keys: KeyCache;
+  private readonly prefixes: PrefixCache;
+
+  /** `cacheBytesMax` is the memory budget for cached keys and values. */
+  constructor(store: OrderedStore, cacheBytesMax: number) {
+    this.store = store;
+    this.keys = new KeyCache(cacheBytesMax);
+    this.prefixes = new PrefixCache(cacheBytesMax);
+  }
+
+  get active(): Memtable {
+    return this.activeMemtable;
+  }
+
+  get frozen(): Memtable | undefined {
+    return this.frozenMemtable;
+  }
+
+  /** The number of durable memtables pinned by open fetches. */
+  get pinnedCount(): number {
+    return this.neededBefore.length;
+  }
+
+  /** Memory used by the key cache and, as an estimate, by all memtables. */
+  get memoryBytes(): Record<'keys' | 'groups', number> {
+    return { keys: this.keys.usedBytes, groups: this.memtables.reduce((sum, { bytes }) => sum + bytes, 0) };
+  }
+
+  /** Adds a version or a tombstone to the active memtable. */
+  add(version: Version): void {
+    this.activeMemtable.add(version);
+    this.keys.set(version.key, version);
+    this.prefixes.onWrite(version.key, !version.deleted);
+  }
+
+  /**
+   * Call before a fetch that will be merged with the memtables. Until `closeHold`, it pins every memtable
+   * that the fetch may miss in the store.
+   */
+  openHold(): Hold {
+    const hold = this.nextHold++;
+    this.openHolds.add(hold);
+    return hold;
+  }
+
+  closeHold(hold: Hold): void {
+    assert(this.openHolds.delete(hold), `hold ${hold} is not open`);
+    this.dropUnneeded();
+  }
+
+  /** Freezes the active memtable and starts a new one. No flush may be in progress. */
+  freeze(): Memtable {
+    assert(this.frozenMemtable === undefined, 'cannot freeze a memtable while a flush is in progress');
+    this.frozenMemtable = this.activeMemtable;
+    this.activeMemtable = new Memtable(this.spareBlocks);
+    this.memtables.unshift(this.activeMemtable);
+    return this.frozenMemtable;
+  }
+
+  /** Records that the frozen memtable's batch is durable. */
+  markFlushed(): void {
+    assert(this.frozenMemtable !== undefined, 'a flush completed but no memtable was frozen');
+    this.neededBefore.push(this.nextHold);
+    this.frozenMemtable = undefined;
+    this.dropUnneeded();
+  }
+
+  /** The key's latest version or tombstone in any memtable. */
+  versionInMemory(key: ByteString): Version | undefined {
+    for (const memtable of this.memtables) {
+      const version = memtable.newest(key);
+      if (version !== undefined) return version;
+    }
+    return undefined;
+  }
+
+  /**
+   * The key's latest state: its live record, its tombstone, or `undefined` if it has neither. Reads the store
+   * at most twice.
+   */
+  head(key: ByteString): Head | undefined {
+    const cached = this.keys.get(key);
+    if (cached !== undefined) return cached;
+    const head = this.headInMemory(key) ?? this.headInStore(key);
+    if (head !== undefined) this.keys.set(key, head);
+    return head;
+  }
+
+  /** The record for a live `head` that was just looked up. Throws CORRUPT. */
+  current(key: ByteString, head: Head): KeyRecord {
+    const cached = this.cachedRecordOf(key, head);
+    if (cached !== undefined) return cached;
+    const found = verified(head, this.version(key, head.modRevision, head.sub));
+    this.keys.setValue(key, head, found.value);
+    return toRecord(found);
+  }
+
+  /** The newest record of a key, if the cache has its value. */
+  cached(key: ByteString): KeyRecord | undefined {
+    const head = this.keys.get(key);
+    return head === undefined ? undefined : this.cachedRecordOf(key, head);
+  }
+
+  /** Caches a fetched and verified value, unless the key has been written since. */
+  cacheFetched({ key, modRevision, sub, value }: Version): void {
+    const head = this.keys.get(key);
+    if (head?.modRevision === modRevision && head.sub === sub) this.keys.setValue(key, head, value);
+  }
+
+  /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
+  version(key: ByteString, revision: Revision, sub: number): Version {
+    return (
+      this.versionAtInMemory(revision, sub) ??
+      decodeVersion(this.store.getSync(versionKey(revision, sub)), key, revision, sub)
+    );
+  }
+
+  /**
+   * The oldest revision in memory, or `undefined` if there is none. All later revisions are in memory too.
+   */
+  get historyFrom(): Revision | undefined {
+    return this.memtables.findLast(({ firstRevision }) => firstRevision !== undefined)?.firstRevision;
+  }
+
+  /**
+   * The oldest revision that is not yet durable, or `undefined` if there is none. Its memtable and all later
+   * ones stay available to any fetch that starts now.
+   */
+  get unflushedFrom(): Revision | undefined {
+    return this.frozenMemtable?.firstRevision ?? this.activeMemtable.firstRevision;
+  }
+
+  /** Versions in memory that are newer than `revision`, the newest first. */
+  *versionsAfter(revision: Revision): Generator<Version> {
+    for (const memtable of this.memtables) yield* memtable.versionsAfter(revision);
+  }
+
+  /** The first `limit` versions in memory after `position` and through revision `through`, in order. */
+  versionsAfterPosition(position: HistoryPosition, through: Revision, limit: number): Version[] {
+    const versions: Version[] = [];
+    for (const memtable of this.memtables.toReversed()) {
+      memtable.collectVersions(position, through, limit - versions.length, versions);
+    }
+    return versions;
+  }
+
+  versionAtInMemory(revision: Revision, sub: number): Version | undefined {
+    for (const memtable of this.memtables) {
+      if (revision >= (memtable.firstRevision ?? Infinity)) return memtable.versionAt(revision, sub);
+    }
+    return undefined;
+  }
+
+  /** The live keys of a span in ascending order, if the prefix cache has them. */
+  cachedWithin(span: KeySpan): readonly Candidate[] | undefined {
+    return this.prefixes.keysOf(span)?.map((key) => {
+      const version = this.versionInMemory(key);
+      return { key, head: version ?? defined(this.head(key), 'a key that exists'), version };
+    });
+  }
+
+  /** Offers the complete list of a span's live keys to the prefix cache. */
+  cacheWithin(span: KeySpan, found: readonly Candidate[]): void {
+    this.prefixes.set(
+      span,
+      found.map(({ key }) => key),
+    );
+  }
+
+  /**
+   * Merges the memtables over records fetched from `L/` and, where needed, `T/`, to give the latest state of
+   * the keys in a span. Both fetches must use the same limit and direction, and the caller must have opened a
+   * hold before them.
+   */
+  merge(
+    span: KeySpan,
+    limit: number,
+    reverse: boolean,
+    live: readonly StoreRecord[],
+    tombstones: readonly StoreRecord[],
+  ): Merged {
+    const memory = this.keysInMemory(span, limit, reverse);
+    const liveAscending = reverse ? live.toReversed() : live;
+    const tombstonesAscending = reverse ? tombstones.toReversed() : tombstones;
+    // A source that reached its limit may have more keys beyond its last one.
+    let covered = span;
+    if (memory.length === limit) covered = upToLast(covered, reverse ? memory[0] : memory.at(-1), reverse);
+    for (const records of [live, tombstones]) {
+      const last = records.at(-1);
+      if (last !== undefined && records.length >= limit) {
+        covered = upToLast(covered, withoutPrefix(last.key), reverse);
+      }
+    }
+    return { covered, candidates: this.mergeCovered(covered, memory, liveAscending, tombstonesAscending) };
+  }
+
+  private cachedRecordOf(key: ByteString, head: Head): KeyRecord | undefined {
+    const { createRevision, modRevision, version, leaseId } = head;
+    const value = this.keys.valueOf(key, head);
+    return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
+  }
+
+  private mergeCovered(
+    covered: KeySpan,
+    memory: readonly ByteString[],
+    live: readonly StoreRecord[],
+    tombstones: readonly StoreRecord[],
+  ): Candidate[] {
+    const candidates: Candidate[] = [];
+    let atMemory = 0;
+    let atLive = 0;
+    let atTombstone = 0;
+    for (;;) {
+      const memoryKey = memory[atMemory];
+      const liveRecord = live[atLive];
+      const tombstone = tombstones[atTombstone];
+      const liveKeyOnly = liveRecord === undefined ? undefined : withoutPrefix(liveRecord.key);
+      const tombstoneKeyOnly = tombstone === undefined ? undefined : withoutPrefix(tombstone.key);
+      const key = smallest(memoryKey, smallest(liveKeyOnly, tombstoneKeyOnly));
+      if (key === undefined || (covered.end !== undefined && key >= covered.end)) return candidates;
+      if (key === memoryKey) atMemory++;
+      if (key === liveKeyOnly) atLive++;
+      if (key === tombstoneKeyOnly) atTombstone++;
+      if (key < covered.start) continue;
+      const version = this.versionInMemory(key);
+      if (version !== undefined) {
+        candidates.push({ key, head: version, version });
+      } else if (key === liveKeyOnly && liveRecord !== undefined) {
+        candidates.push({ key, head: decodeLive(liveRecord.value, liveRecord.key), version: undefined });
+      } else if (tombstone !== undefined) {
+        candidates.push({ key, head: decodeTombstone(tombstone.value, tombstone.key), version: undefined });
+      }
+    }
+  }
+
+  private headInMemory(key: ByteString): Head | undefined {
+    for (const memtable of this.memtables) {
+      const head = memtable.head(key);
+      if (head !== undefined) return head;
+    }
+    return undefined;
+  }
+
+  private headInStore(key: ByteString): Head | undefined {
+    const storeKey = liveKey(key);
+    const record = this.store.getSync(storeKey);
+    if (record !== undefined) return decodeLive(record, storeKey);
+    const deletedKey = tombstoneKey(key);
+    const tombstone = this.store.getSync(deletedKey);
+    return tombstone === undefined ? undefined : decodeTombstone(tombstone, deletedKey);
+  }
+
+  /**
+   * The first (or last, if `reverse`) `limit` distinct keys of a span in any memtable, in ascending order.
+   */
+  private keysInMemory(span: KeySpan, limit: number, reverse: boolean): ByteString[] {
+    const keys: ByteString[] = [];
+    for (const memtable of this.memtables) memtable.collectKeys(span, limit, reverse, keys);
+    keys.sort(compareKeys);
+    let distinct = 0;
+    for (const key of keys) {
+      if (distinct === 0 || keys[distinct - 1] !== key) keys[distinct++] = key;
+    }
+    keys.length = distinct;
+    if (distinct <= limit) return keys;
+    return reverse ? keys.slice(distinct - limit) : keys.slice(0, limit);
+  }
+
+  private dropUnneeded(): void {
+    let oldestHold = this.nextHold;
+    for (const hold of this.openHolds) {
+      // Holds are numbered upwards and a Set keeps their order, so the first one is the oldest.
+      oldestHold = hold;
+      break;
+    }
+    while ((this.neededBefore[0] ?? Infinity) <= oldestHold) {
+      this.neededBefore.shift();
+      this.memtables.pop()?.release();
+    }
+  }
+}
+
+function upToLast(span: KeySpan, last: ByteString | undefined, reverse: boolean): KeySpan {
+  if (last === undefined) return span;
+  if (reverse) return last > span.start ? { start: last, end: span.end } : span;
+  // The smallest string after `last`.
+  const end = `${last}\x00`;
+  return span.end === undefined || end < span.end ? { start: span.start, end } : span;
+}
+
+function smallest(a: ByteString | undefined, b: ByteString | undefined): ByteString | undefined {
+  if (a === undefined) return b;
+  if (b === undefined) return a;
+  return a < b ? a : b;
+}

@@ -1,0 +1,110 @@
+// Prefetches the live keys of a range for a command. LevelDB iterators are asynchronous, so the apply loop
+// fetches the stored keys while the command waits, and they are merged with the memtables here. Prefetching
+// has no side effects and gives the same result on every node, however its state is split between memtables
+// and store.
+
+import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
+import type { Candidate, Hold, Memtables } from '../../memtables.js';
+import { liveRange, tombstoneRange } from '../../records/schema.js';
+import type { StoreRange, StoreRecord } from '../../store.js';
+import type { Prefetch } from '../prefetch.js';
+
+/** The minimum fetch size, since many stored keys may be deleted in the memtables. */
+const fetchKeysMin = 1_000;
+const nothing: KeySpan = { start: '', end: '' };
+
+export interface RangePrefetchOptions {
+  /** Defaults to the key limit of one command. */
+  readonly keysMax?: number;
+  /** Scan in descending order. Defaults to false. */
+  readonly reverse?: boolean;
+  /**
+   * Also return the tombstones of keys deleted after this revision. By default no tombstones are returned.
+   */
+  readonly deletedAfter?: Revision;
+}
+
+export class RangePrefetch implements Prefetch {
+  private readonly memtables: Memtables;
+  private readonly span: KeySpan;
+  private readonly hold: Hold;
+  private readonly keysMax: number;
+  private readonly reverse: boolean;
+  private readonly deletedAfter: Revision | undefined;
+  /** The `L/` records of the current slice, held while its tombstones are fetched. */
+  private live: readonly StoreRecord[] | undefined;
+  /** The part of the span that remains to be merged. */
+  private remaining: KeySpan;
+  private keyBytes = 0;
+  private overLimit = false;
+  /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
+  readonly found: Candidate[] = [];
+
+  constructor(memtables: Memtables, range: KeySpan, plan: RangePrefetchOptions = {}) {
+    this.memtables = memtables;
+    this.keysMax = plan.keysMax ?? kvLimits.commandKeysMax;
+    this.reverse = plan.reverse ?? false;
+    this.deletedAfter = plan.deletedAfter;
+    this.span = { start: range.start, end: range.end };
+    this.remaining = this.span;
+    // The hold stays open until the command is done, because fetched records are merged later.
+    this.hold = memtables.openHold();
+    const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
+    if (known === undefined) return;
+    this.remaining = nothing;
+    this.take(this.reverse ? known.toReversed() : known);
+  }
+
+  /** Whether the range exceeds the limit on keys or key bytes. If so, `found` holds only the first keys. */
+  get tooLarge(): boolean {
+    return this.overLimit;
+  }
+
+  /** What must be fetched from the store next; `undefined` when `found` is final. */
+  needs(): StoreRange | undefined {
+    const { start, end } = this.remaining;
+    if (this.overLimit || (end !== undefined && start >= end)) return undefined;
+    const wanted = Math.max(this.keysMax + 1 - this.found.length, fetchKeysMin);
+    return this.live === undefined
+      ? liveRange(start, end, wanted, this.reverse)
+      : tombstoneRange(start, end, wanted, this.reverse);
+  }
+
+  /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
+  provide(range: StoreRange, records: readonly StoreRecord[]): void {
+    const { reverse, deletedAfter = Infinity } = this;
+    if (deletedAfter < Infinity && this.live === undefined) {
+      this.live = records;
+      return;
+    }
+    const [live, deleted] = this.live === undefined ? [records, []] : [this.live, records];
+    this.live = undefined;
+    const { covered, candidates } = this.memtables.merge(this.remaining, range.limit, reverse, live, deleted);
+    this.take(reverse ? candidates.reverse() : candidates);
+    if (this.overLimit) return;
+    if (reverse) this.remaining = { start: this.remaining.start, end: covered.start };
+    else
+      this.remaining = covered.end === undefined ? nothing : { start: covered.end, end: this.remaining.end };
+    const isComplete = this.needs() === undefined;
+    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.found);
+  }
+
+  /** Releases the hold when the command is done. */
+  close(): void {
+    this.memtables.closeHold(this.hold);
+  }
+
+  /** Adds candidates, given in scan order, until the limit is exceeded. */
+  private take(candidates: readonly Candidate[]): void {
+    const { deletedAfter = Infinity } = this;
+    for (const candidate of candidates) {
+      if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;
+      this.found.push(candidate);
+      this.keyBytes += candidate.key.length;
+      if (this.found.length > this.keysMax || this.keyBytes > kvLimits.commandBytesMax) {
+        this.overLimit = true;
+        return;
+      }
+    }
+  }
+}

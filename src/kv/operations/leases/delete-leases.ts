@@ -1,0 +1,53 @@
+// Deletes revoked or expired leases. All their keys are deleted in one revision, over several ticks if there
+// are many, and then the leases are removed.
+
+import { assert } from '../../../base/assert.js';
+import type { ByteString } from '../../../base/bytes.js';
+import type { Lease } from '../../tables/leases.js';
+import { existingOf } from '../keys/condition.js';
+import type { Prefetch, Needed } from '../prefetch.js';
+import type { Scope } from '../rule.js';
+
+/** Each key needs a store lookup, which takes a few microseconds. */
+const keysPerTickMax = 200;
+
+/** The progress of the deletion. The command keeps it between ticks. */
+export class LeaseDeletion implements Prefetch {
+  private readonly leases: readonly Lease[];
+  private readonly keys: readonly ByteString[];
+  private deleted = 0;
+
+  constructor(leases: readonly Lease[]) {
+    this.leases = leases;
+    // Sort for determinism: a Set has insertion order, which differs after a restart.
+    this.keys = leases.flatMap(({ keys }) => [...keys].sort((a, b) => (a < b ? -1 : 1)));
+  }
+
+  /** Deletes the next keys. Returns false if keys remain and the command must yield. */
+  advance({ memtables, change, tables }: Scope): boolean {
+    for (let i = 0; i < keysPerTickMax; i++) {
+      const key = this.keys[this.deleted];
+      if (key === undefined) {
+        for (const { id } of this.leases) tables.leases.remove(id);
+        return true;
+      }
+      const existing = existingOf(memtables.head(key));
+      assert(existing !== undefined, 'a lease has a key that does not exist');
+      change.delete(key, existing);
+      this.deleted++;
+    }
+    return false;
+  }
+
+  needs(): Needed | undefined {
+    return undefined;
+  }
+
+  provide(): void {
+    assert(false, 'lease deletion does not prefetch');
+  }
+
+  close(): void {
+    // Nothing to release.
+  }
+}

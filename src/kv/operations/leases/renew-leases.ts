@@ -1,0 +1,21 @@
+// Renews leases by restarting their TTL.
+
+import type { KeepLeasesOperation } from '../../commands.js';
+import type { OperationRule } from '../rule.js';
+
+export const keepLeases: OperationRule<KeepLeasesOperation> = {
+  growsStore: () => false,
+  endsSession: false,
+  cachesResult: true,
+
+  touches() {
+    // No key.
+  },
+
+  apply({ change, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
+    const hasPages = software.commandLevels.deadlinePages <= formatLevel;
+    let renewed = 0;
+    for (const id of leaseIds) if (tables.leases.renew(id, clusterTimeMs, principal, hasPages)) renewed++;
+    return change.result('OK', renewed);
+  },
+};

@@ -1,0 +1,179 @@
+// Detects duplicate writes in a transaction. All its writes share one revision, so no execution path may put
+// a key twice, or both put and delete it. Alternative branches do not conflict. The leader runs this check
+// within one tick on up to 10,000 steps, so it must not be quadratic.
+
+import { assertNever } from '../../../base/assert.js';
+import { lowerBound, type ByteString } from '../../../base/bytes.js';
+import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
+import { underPrefix } from './sequential-keys.js';
+import { isWithin } from './walk.js';
+
+/**
+ * Returns a key that some execution path puts twice, or both puts and deletes, or `undefined` if there is
+ * none.
+ */
+export function findDuplicateWrite({ success, failure }: TransactionOperation): ByteString | undefined {
+  return new WriteSet().addSteps(success) ?? new WriteSet().addSteps(failure);
+}
+
+/**
+ * The write set of a list of steps. Each method adds to it, or returns the key that would be written twice.
+ */
+class WriteSet {
+  private readonly puts = new Keys();
+  private readonly deletes = new Keys();
+  /** The transaction limits keep this list short. */
+  private readonly ranges: KeySpan[] = [];
+  /**
+   * Prefixes of sequential keys. These keys never collide with each other, but may collide with any other
+   * write under the prefix.
+   */
+  private readonly prefixes = new Prefixes();
+
+  addSteps(steps: readonly TransactionStep[]): ByteString | undefined {
+    for (const step of steps) {
+      const duplicate = this.addStep(step);
+      if (duplicate !== undefined) return duplicate;
+    }
+    return undefined;
+  }
+
+  private addStep(step: TransactionStep): ByteString | undefined {
+    switch (step.kind) {
+      case 'put':
+      case 'mutate':
+        return this.put(step.key);
+      case 'putStamped':
+        return this.putUnder(step.prefix);
+      case 'delete':
+        return this.delete(step.key);
+      case 'deleteRange':
+        return this.deleteRange(step);
+      case 'get':
+      case 'range':
+        return undefined;
+      case 'transaction':
+        return this.addTransaction(step);
+      default:
+        return assertNever(step);
+    }
+  }
+
+  private addTransaction(step: TransactionOperation): ByteString | undefined {
+    const [success, failure] = [new WriteSet(), new WriteSet()];
+    return (
+      success.addSteps(step.success) ??
+      failure.addSteps(step.failure) ??
+      // Only one branch runs, so the two are not checked against each other.
+      this.addAll(success, failure)
+    );
+  }
+
+  private addAll(...branches: readonly WriteSet[]): ByteString | undefined {
+    for (const branch of branches) {
+      for (const key of branch.puts.all) if (this.isWritten(key)) return key;
+      for (const prefix of branch.prefixes.all) if (this.isTouchedUnder(prefix)) return prefix;
+      for (const key of branch.deletes.all) if (this.isPut(key)) return key;
+      for (const range of branch.ranges) {
+        const key = this.putWithin(range);
+        if (key !== undefined) return key;
+      }
+    }
+    for (const { puts, deletes, ranges, prefixes } of branches) {
+      for (const prefix of prefixes.all) this.prefixes.add(prefix);
+      for (const key of puts.all) this.puts.add(key);
+      for (const key of deletes.all) this.deletes.add(key);
+      this.ranges.push(...ranges);
+    }
+    return undefined;
+  }
+
+  private put(key: ByteString): ByteString | undefined {
+    if (this.isWritten(key)) return key;
+    this.puts.add(key);
+    return undefined;
+  }
+
+  private delete(key: ByteString): ByteString | undefined {
+    if (this.isPut(key)) return key;
+    this.deletes.add(key);
+    return undefined;
+  }
+
+  private deleteRange(range: KeySpan): ByteString | undefined {
+    this.ranges.push(range);
+    return this.putWithin(range);
+  }
+
+  private putUnder(prefix: ByteString): ByteString | undefined {
+    if (this.isTouchedUnder(prefix)) return prefix;
+    this.prefixes.add(prefix);
+    return undefined;
+  }
+
+  private isWritten(key: ByteString): boolean {
+    return this.isPut(key) || this.deletes.all.has(key) || this.ranges.some((range) => isWithin(key, range));
+  }
+
+  private isPut(key: ByteString): boolean {
+    return this.puts.all.has(key) || this.prefixes.covers(key);
+  }
+
+  private isTouchedUnder(prefix: ByteString): boolean {
+    const span = underPrefix(prefix);
+    const key = this.puts.firstWithin(span) ?? this.deletes.firstWithin(span);
+    return key !== undefined || this.ranges.some((range) => overlaps(range, span));
+  }
+
+  private putWithin(range: KeySpan): ByteString | undefined {
+    return this.puts.firstWithin(range) ?? this.prefixes.firstOverlapping(range);
+  }
+}
+
+class Keys {
+  readonly all = new Set<ByteString>();
+  /** Built on the first span query. Most transactions never need it. */
+  private sorted: ByteString[] | undefined;
+
+  add(key: ByteString): void {
+    this.all.add(key);
+    this.sorted?.splice(lowerBound(this.sorted, key), 0, key);
+  }
+
+  firstWithin(span: KeySpan): ByteString | undefined {
+    this.sorted ??= [...this.all].sort();
+    const key = this.sorted[lowerBound(this.sorted, span.start)];
+    return key !== undefined && isWithin(key, span) ? key : undefined;
+  }
+}
+
+class Prefixes {
+  /** Sorted, and no prefix contains another, so only the last prefix at or below a key can cover it. */
+  readonly all: ByteString[] = [];
+
+  add(prefix: ByteString): void {
+    if (this.covers(prefix)) return;
+    const { end } = underPrefix(prefix);
+    const from = lowerBound(this.all, prefix);
+    const to = end === undefined ? this.all.length : lowerBound(this.all, end);
+    this.all.splice(from, to - from, prefix);
+  }
+
+  covers(key: ByteString): boolean {
+    return this.all.length > 0 && this.around(key).some((prefix) => key.startsWith(prefix));
+  }
+
+  firstOverlapping(range: KeySpan): ByteString | undefined {
+    return this.around(range.start).find((prefix) => overlaps(range, underPrefix(prefix)));
+  }
+
+  /** The last prefix below the key and the first at or above it. */
+  private around(key: ByteString): ByteString[] {
+    const next = lowerBound(this.all, key);
+    return this.all.slice(Math.max(0, next - 1), next + 1);
+  }
+}
+
+function overlaps(a: KeySpan, b: KeySpan): boolean {
+  return (a.end === undefined || b.start < a.end) && (b.end === undefined || a.start < b.end);
+}

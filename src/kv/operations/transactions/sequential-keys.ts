@@ -1,0 +1,25 @@
+// Sequential keys: a prefix followed by the revision and the position within it. They are unique and sort in
+// write order.
+
+import { prefixEnd, type ByteString } from '../../../base/bytes.js';
+import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
+
+const subDigits = 4;
+const revisionDigits = kvLimits.stampBytes - subDigits;
+
+export function sequentialKey(prefix: ByteString, revision: Revision, sub: number): ByteString {
+  const suffix = sub.toString(16).padStart(subDigits, '0');
+  return prefix + revision.toString(16).padStart(revisionDigits, '0') + suffix;
+}
+
+/** The span of all sequential keys that one revision can generate for a prefix. */
+export function sequentialKeySpan(prefix: ByteString, revision: Revision): KeySpan {
+  return { start: sequentialKey(prefix, revision, 0), end: `${sequentialKey(prefix, revision, 0xffff)}\x00` };
+}
+
+/**
+ * The span of all keys with a prefix. An explicit write anywhere in it could collide with a sequential key.
+ */
+export function underPrefix(prefix: ByteString): KeySpan {
+  return { start: prefix, end: prefixEnd(prefix) };
+}

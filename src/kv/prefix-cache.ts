@@ -1,0 +1,86 @@
+// The prefix cache: the complete key lists of small prefixes that commands read as a whole, such as a lock's
+// wait queue. Reading them from the store would cost a third of a write's time on every replica. A cached
+// list must never miss a key. The cache never affects results: a miss reads the store.
+
+import type { ByteString } from '../base/bytes.js';
+import type { KeySpan } from './commands.js';
+
+/** Only prefixes that end with this separator are cached, so a write can find all prefixes of its key. */
+const separator = '/';
+/** The byte after the separator, which ends the span of such a prefix. */
+const afterSeparator = '0';
+
+/** The maximum number of separators in a prefix, because each write looks up every prefix of its key. */
+const depthMax = 16;
+/** Beyond this number, the oldest prefix is evicted. */
+const prefixesMax = 1_024;
+/** A prefix with more keys is read from the store. */
+const keysMax = 128;
+/** The total size of keys and prefixes. A key counts once under each of its cached prefixes. */
+const bytesMax = 1_048_576;
+/** The estimated overhead per key or prefix on Node 20. */
+const overheadBytes = 64;
+
+export class PrefixCache {
+  private readonly bytesMax: number;
+  private readonly prefixes = new Map<ByteString, Set<ByteString>>();
+  private bytes = 0;
+
+  /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
+  constructor(cacheBytesMax: number) {
+    this.bytesMax = Math.min(bytesMax, cacheBytesMax);
+  }
+
+  /** The live keys of a span in ascending order, or `undefined` if the span is not cached. */
+  keysOf(span: KeySpan): readonly ByteString[] | undefined {
+    const keys = this.prefixes.get(span.start);
+    return keys === undefined || prefixOf(span) === undefined ? undefined : [...keys].sort();
+  }
+
+  /** Caches the complete list of live keys that was just read for a span. */
+  set(span: KeySpan, keys: readonly ByteString[]): void {
+    const prefix = prefixOf(span);
+    if (prefix === undefined || keys.length > keysMax || this.bytesMax === 0) return;
+    this.evict(prefix);
+    this.prefixes.set(prefix, new Set(keys));
+    for (const each of [prefix, ...keys]) this.bytes += each.length + overheadBytes;
+    this.evictToFit();
+  }
+
+  /** Records that a key was written or deleted. */
+  onWrite(key: ByteString, exists: boolean): void {
+    if (this.prefixes.size === 0) return;
+    let at = key.indexOf(separator);
+    for (let depth = 1; at >= 0 && depth <= depthMax; depth++, at = key.indexOf(separator, at + 1)) {
+      const prefix = key.slice(0, at + 1);
+      const keys = this.prefixes.get(prefix);
+      if (keys === undefined || keys.has(key) === exists) continue;
+      if (exists) keys.add(key);
+      else keys.delete(key);
+      this.bytes += (exists ? 1 : -1) * (key.length + overheadBytes);
+      if (keys.size > keysMax) this.evict(prefix);
+    }
+    this.evictToFit();
+  }
+
+  private evictToFit(): void {
+    while (this.bytes > this.bytesMax || this.prefixes.size > prefixesMax) {
+      const [first] = this.prefixes.keys();
+      if (first === undefined) return;
+      this.evict(first);
+    }
+  }
+
+  private evict(prefix: ByteString): void {
+    const keys = this.prefixes.get(prefix);
+    if (keys === undefined) return;
+    this.prefixes.delete(prefix);
+    for (const each of [prefix, ...keys]) this.bytes -= each.length + overheadBytes;
+  }
+}
+
+/** The prefix whose keys are exactly this span, if it is cacheable. */
+function prefixOf({ start, end }: KeySpan): ByteString | undefined {
+  if (!start.endsWith(separator) || end !== start.slice(0, -1) + afterSeparator) return undefined;
+  return start.split(separator).length - 1 <= depthMax ? start : undefined;
+}

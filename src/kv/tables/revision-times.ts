@@ -1,0 +1,182 @@
+// The table of revision timestamps, with about one entry per second of write activity. It maps a date to a
+// revision, and a retention age to a compaction point. The table is bounded: when it is full, older entries
+// are thinned out to a resolution of 1/500 of their age.
+
+import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import type { Revision } from '../commands.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
+import type { RecordKind } from '../records/record-kind.js';
+import { corrupt, revisionTimePrefix, readNumber, checksumError, withoutPrefix } from '../records/schema.js';
+import { ContentHash } from '../state-hash.js';
+import type { StoreOperation } from '../store.js';
+import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
+
+export interface RevisionTime {
+  /** The revision that was current until this time, when the next one was written. */
+  readonly revision: Revision;
+  readonly clusterTimeMs: number;
+  readonly wallTimeMs: number;
+  /** The estimated size of all versions and tombstones superseded by then. */
+  readonly supersededBytes: number;
+}
+
+const intervalMs = 1_000;
+const timesMax = 8_192;
+/** At this resolution, a hundred years of timestamps fit in the table. */
+const resolution = 500;
+const storedBytes = 24 + checksumBytes;
+const recordBytes = storedBytes + 10;
+
+export class RevisionTimeTable implements ReplicatedTable {
+  readonly hash = new ContentHash();
+  readonly nextDeadlineMs = undefined;
+  /** Ascending in every field. */
+  private times: RevisionTime[] = [];
+  /** Added since the last flush, so not yet stored. */
+  private readonly added = new Set<RevisionTime>();
+  /** Removed since the last flush, so still stored. */
+  private removed: RevisionTime[] = [];
+
+  get size(): number {
+    return this.times.length;
+  }
+
+  get flushBytes(): number {
+    return recordBytes * (this.added.size + this.removed.length);
+  }
+
+  /** Called just before the revision after `revision` is written. */
+  record(revision: Revision, clusterTimeMs: number, wallTimeMs: number, supersededBytes: number): void {
+    const last = this.times.at(-1);
+    const isSoon =
+      last !== undefined &&
+      clusterTimeMs < last.clusterTimeMs + intervalMs &&
+      wallTimeMs < last.wallTimeMs + intervalMs;
+    if (isSoon) return;
+    const time = { revision, clusterTimeMs, wallTimeMs, supersededBytes };
+    this.times.push(time);
+    this.added.add(time);
+    if (this.times.length > timesMax) this.thinOut();
+  }
+
+  /** Drops the timestamps of compacted history. */
+  compact(revision: Revision): void {
+    const first = this.times.findLastIndex((time) => time.revision <= revision);
+    if (first > 0) this.keep((_moment, at) => at >= first);
+  }
+
+  /**
+   * The revision that was current at a wall-clock time. It may include writes from the same second. `newest`
+   * is the state's current revision. Returns `undefined` if the table does not cover that time.
+   */
+  revisionAt(wallTimeMs: number, newest: Revision): Revision | undefined {
+    const after = this.times.findIndex((time) => time.wallTimeMs > wallTimeMs);
+    if (after < 0) return this.times.length === 0 && newest > 0 ? undefined : newest;
+    const revision = this.times[after]?.revision ?? 0;
+    // Revisions before the first timestamp may have been written before or after the date.
+    return after === 0 && revision > 0 ? undefined : Math.min(revision, newest);
+  }
+
+  /** The latest timestamp at or before both `clusterTimeMs` and `revision`. */
+  newestThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
+    return this.times.findLast((time) => time.clusterTimeMs <= clusterTimeMs && time.revision <= revision);
+  }
+
+  restore(storeKey: ByteString, record: Uint8Array): void {
+    const time = decodeRevisionTime(storeKey, record);
+    this.times.push(time);
+    this.hash.add(...hashTableRecord(storeKey, record));
+  }
+
+  expire(): void {
+    // Only compaction removes timestamps.
+  }
+
+  takeOperations(operations: StoreOperation[]): void {
+    for (const time of this.removed) {
+      const key = revisionTimeKey(time);
+      this.hash.subtract(...hashTableRecord(key, encodeRevisionTime(time)));
+      operations.push({ type: 'delete', key });
+    }
+    for (const time of this.added) {
+      const key = revisionTimeKey(time);
+      const value = encodeRevisionTime(time);
+      this.hash.add(...hashTableRecord(key, value));
+      operations.push({ type: 'put', key, value });
+    }
+    this.removed = [];
+    this.added.clear();
+  }
+
+  private thinOut(): void {
+    const nowMs = this.times.at(-1)?.clusterTimeMs ?? 0;
+    const kept = new Set<RevisionTime>();
+    let nextMs = Infinity;
+    for (const time of this.times.toReversed()) {
+      const { clusterTimeMs } = time;
+      if (nextMs - clusterTimeMs < (nowMs - clusterTimeMs) / resolution) continue;
+      kept.add(time);
+      nextMs = clusterTimeMs;
+    }
+    // If only the wall clock advanced, thinning by cluster time frees nothing, so keep every second entry
+    // instead.
+    const isEnough = kept.size < timesMax;
+    // Always keep the first entry, which marks where coverage starts.
+    this.keep((time, at) => at === 0 || (isEnough ? kept.has(time) : at % 2 === 0));
+  }
+
+  private keep(isKept: (time: RevisionTime, at: number) => boolean): void {
+    const kept: RevisionTime[] = [];
+    for (const [at, time] of this.times.entries()) {
+      if (isKept(time, at)) kept.push(time);
+      else if (!this.added.delete(time)) this.removed.push(time);
+    }
+    this.times = kept;
+  }
+}
+
+export function revisionTimeKey({ revision }: RevisionTime): ByteString {
+  const bytes = Buffer.allocUnsafe(8);
+  writeNumber(bytes, revision, 0);
+  return revisionTimePrefix + bytes.toString('latin1');
+}
+
+/** u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes. */
+function encodeRevisionTime({ clusterTimeMs, wallTimeMs, supersededBytes }: RevisionTime): Uint8Array {
+  const bytes = Buffer.allocUnsafe(storedBytes);
+  writeNumber(bytes, clusterTimeMs, 0);
+  writeNumber(bytes, wallTimeMs, 8);
+  writeNumber(bytes, supersededBytes, 16);
+  return writeChecksum(bytes);
+}
+
+/** Throws CORRUPT. */
+function decodeRevisionTime(storeKey: ByteString, record: Uint8Array): RevisionTime {
+  const bytes = asBuffer(record);
+  const keyBytes = Buffer.from(withoutPrefix(storeKey), 'latin1');
+  if (bytes.length !== storedBytes || keyBytes.length !== 8) {
+    throw corrupt(
+      storeKey,
+      `has ${bytes.length} bytes, not ${storedBytes}, or an invalid revision in its key`,
+    );
+  }
+  if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
+  return {
+    revision: readNumber(keyBytes, 0, storeKey),
+    clusterTimeMs: readNumber(bytes, 0, storeKey),
+    wallTimeMs: readNumber(bytes, 8, storeKey),
+    supersededBytes: readNumber(bytes, 16, storeKey),
+  };
+}
+
+export const revisionTimeRecord: RecordKind<RevisionTime> = {
+  keys: revisionTimePrefix,
+  inSnapshot: 'table',
+  encode: encodeRevisionTime,
+  decode: decodeRevisionTime,
+};
+
+export const revisionTimeTable: TableKind<RevisionTimeTable> = {
+  record: revisionTimeRecord,
+  create: () => new RevisionTimeTable(),
+};

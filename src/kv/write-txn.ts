@@ -1,0 +1,205 @@
+// The write transaction of one command. All of a command's writes share one revision and are numbered from 0
+// (`sub`). The first write allocates the revision, so a command that changes nothing uses none. Every
+// operation writes through this class, which updates the active memtable, the content hash and the entry's
+// state hash.
+//
+// The outcome must depend only on the replicated state and the writes: not on a clock, on Map order, on how
+// the state is split between memtables and store, or on how far garbage collection has run. A tombstone that
+// another replica may have removed is treated as absent.
+
+import type { ByteString } from '../base/bytes.js';
+import { Hash64 } from '../base/hash.js';
+import type { CommandResult, LeaseId, ResultOf, Revision } from './commands.js';
+import type { Memtables } from './memtables.js';
+import { milestonesAfter, clearCompactedLinks, noSkipLinks, skipsOf } from './records/skip-list.js';
+import type { Head } from './records/schema.js';
+import type { ApplyContext } from './apply-context.js';
+import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
+import type { LeaseTable } from './tables/leases.js';
+import type { RevisionTimeTable } from './tables/revision-times.js';
+
+const noBytes = new Uint8Array(0);
+/**
+ * Bytes charged for a version in history, in addition to its key and value. Part of the format: replicas must
+ * agree.
+ */
+const versionBytes = 64;
+
+/** A state machine has one instance and resets it for each command, so the hot path does not allocate. */
+export class WriteTxn {
+  private readonly memtables: Memtables;
+  readonly content = new ContentHash();
+  /** The revision of the last command that changed the store. Revisions increase and are never reused. */
+  revision: Revision = 0;
+  /** History is readable from this revision on. */
+  compactedRevision: Revision = 0;
+  /** Total size of all versions and tombstones ever superseded. */
+  supersededBytes = 0;
+  private readonly moments: RevisionTimeTable;
+  private readonly leases: LeaseTable;
+  private readonly revisionTimesLevel: number;
+  private context: Pick<ApplyContext, 'effects' | 'formatLevel' | 'clusterTimeMs' | 'wallTimeMs'> = {
+    effects: new Hash64(),
+    formatLevel: 0,
+    clusterTimeMs: 0,
+    wallTimeMs: 0,
+  };
+  private written = 0;
+
+  /** `revisionTimesLevel` is the first format level that records revision timestamps. */
+  constructor(
+    memtables: Memtables,
+    { moments, leases }: { readonly moments: RevisionTimeTable; readonly leases: LeaseTable },
+    revisionTimesLevel: number,
+  ) {
+    this.memtables = memtables;
+    this.moments = moments;
+    this.leases = leases;
+    this.revisionTimesLevel = revisionTimesLevel;
+  }
+
+  /** Starts a command. Its writes are hashed into the effects of `context`. */
+  begin(context: WriteTxn['context']): void {
+    this.context = context;
+    this.written = 0;
+  }
+
+  /** Irreversibly compacts history before `revision`, which must not exceed the current revision. */
+  compact(revision: Revision): void {
+    if (revision <= this.compactedRevision) return;
+    this.compactedRevision = revision;
+    this.moments.compact(revision);
+  }
+
+  /** Makes a higher revision the newest one without writing anything. */
+  skipTo(revision: Revision): void {
+    this.recordRevisionTime();
+    this.revision = revision;
+  }
+
+  /** The number of versions and tombstones that the command has written. */
+  get count(): number {
+    return this.written;
+  }
+
+  /**
+   * Writes a version of a key. `known` is the key's previous state, from `Layers.head`. `leaseId` is a lease
+   * that can accept the key, or 0 for none.
+   */
+  put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
+    const previous = this.isCompactedTombstone(known) ? undefined : known;
+    const existing = previous === undefined || previous.deleted ? undefined : previous;
+    const sub = this.nextSub();
+    const { revision } = this;
+    const createRevision = existing === undefined ? revision : existing.createRevision;
+    const version = existing === undefined ? 1 : existing.version + 1;
+    const historyLength = previous === undefined ? 1 : previous.historyLength + 1;
+    const milestones = previous === undefined ? noSkipLinks : this.milestonesOf(previous);
+    const { 0: hashHigh, 1: hashLow } = hashRecord(key, value, createRevision, revision, version, leaseId);
+    this.moveToLease(key, existing === undefined ? 0 : existing.leaseId, leaseId);
+    if (existing !== undefined) {
+      this.content.subtract(existing.hashHigh, existing.hashLow);
+      this.supersede(key, existing.valueBytes);
+    }
+    this.content.add(hashHigh, hashLow);
+    this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
+    this.memtables.add({
+      key,
+      value,
+      deleted: false,
+      modRevision: revision,
+      sub,
+      createRevision,
+      version,
+      leaseId,
+      valueBytes: value.length,
+      hashHigh,
+      hashLow,
+      historyLength,
+      milestones: milestonesAfter(historyLength, milestones, revision, sub, value.length),
+      previousRevision: previous === undefined ? 0 : previous.modRevision,
+      previousSub: previous === undefined ? 0 : previous.sub,
+      previousValueBytes: previous === undefined ? 0 : previous.valueBytes,
+      skips: skipsOf(historyLength, milestones),
+    });
+    if (known?.deleted === true) this.memtables.active.clearTombstone(key);
+  }
+
+  /** Writes the tombstone of a key that exists. */
+  delete(key: ByteString, existing: Head): void {
+    const sub = this.nextSub();
+    const { revision } = this;
+    const milestones = this.milestonesOf(existing);
+    const historyLength = existing.historyLength + 1;
+    const [hashHigh, hashLow] = hashDeletion(key, revision);
+    this.moveToLease(key, existing.leaseId, 0);
+    this.content.subtract(existing.hashHigh, existing.hashLow);
+    // Count both the old version and the tombstone, which compaction also removes.
+    this.supersede(key, existing.valueBytes);
+    this.supersede(key, 0);
+    this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
+    this.memtables.add({
+      key,
+      value: noBytes,
+      deleted: true,
+      modRevision: revision,
+      sub,
+      createRevision: 0,
+      version: 0,
+      leaseId: 0,
+      valueBytes: 0,
+      hashHigh,
+      hashLow,
+      historyLength,
+      milestones: milestonesAfter(historyLength, milestones, revision, sub, 0),
+      previousRevision: existing.modRevision,
+      previousSub: existing.sub,
+      previousValueBytes: existing.valueBytes,
+      skips: skipsOf(historyLength, milestones),
+    });
+  }
+
+  /** Builds the command's result at the current revision. */
+  result<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultOf<C> {
+    const { revision } = this;
+    return path === undefined ? { code, revision, count } : { code, revision, count, path };
+  }
+
+  private nextSub(): number {
+    if (this.written === 0) {
+      this.recordRevisionTime();
+      this.revision++;
+    }
+    return this.written++;
+  }
+
+  /** Records that the current revision stops being the newest at the time of this entry. */
+  private recordRevisionTime(): void {
+    const { formatLevel, clusterTimeMs, wallTimeMs } = this.context;
+    if (formatLevel >= this.revisionTimesLevel) {
+      this.moments.record(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
+    }
+  }
+
+  private moveToLease(key: ByteString, before: LeaseId, now: LeaseId): void {
+    if (before === now) return;
+    if (before !== 0) this.leases.detach(before, key);
+    if (now !== 0) this.leases.attach(now, key);
+  }
+
+  private supersede(key: ByteString, valueBytes: number): void {
+    if (this.context.formatLevel >= this.revisionTimesLevel) {
+      this.supersededBytes += versionBytes + key.length + valueBytes;
+    }
+  }
+
+  /** Whether `head` is a compacted tombstone, which another replica may have removed already. */
+  private isCompactedTombstone(head: Head | undefined): boolean {
+    return head?.deleted === true && head.modRevision <= this.compactedRevision;
+  }
+
+  private milestonesOf({ milestones }: Head): Head['milestones'] {
+    if (milestones.length === 0 || this.compactedRevision === 0) return milestones;
+    return clearCompactedLinks(milestones, this.compactedRevision);
+  }
+}

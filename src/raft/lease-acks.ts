@@ -1,0 +1,28 @@
+// Tracks when a follower's lease promise starts. It counts from when the heartbeat was sent, never from when
+// the response arrived ("start + election timeout / clock drift bound", dissertation §6.4.1). Only one
+// heartbeat is tracked at a time, so the state has constant size.
+
+export class LeaseAcks {
+  /** The send time of the latest heartbeat that is known to precede a promise. */
+  fromMs = -Infinity;
+  /**
+   * The last round tracked. A resend of it is not tracked, because the response could be to the first copy.
+   */
+  private round = 0;
+  private sentMs = 0;
+  private isAwaited = false;
+
+  sent(round: number, nowMs: number): void {
+    if (this.isAwaited || round <= this.round) return;
+    this.round = round;
+    this.sentMs = nowMs;
+    this.isAwaited = true;
+  }
+
+  /** Records a response to `round` that carries a long enough promise. */
+  promised(round: number): void {
+    if (!this.isAwaited || round < this.round) return;
+    this.fromMs = this.sentMs;
+    this.isAwaited = false;
+  }
+}

@@ -1,0 +1,123 @@
+// `Caller` represents the sender of a request, independent of its protocol. `websocket.ts` creates callers for
+// WebSocket connections, and other listeners create their own. There is one caller per connection, not per
+// request: requests are identified by an id passed alongside it.
+
+import type { Identity } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { uriOf } from '../../certificates/identity.js';
+import type { PrincipalName } from '../../kv/commands.js';
+import type { ErrorResponse, ServerFrame } from '../../wire/clients/responses.js';
+
+/** The single response to a request. Excludes connection-level frames and stream frames. */
+export type ResponseFrame = Exclude<
+  ServerFrame,
+  { readonly kind: 'hello' | 'leader' | 'pong' | 'streamData' | 'streamEnd' }
+>;
+
+/** The authenticated identity of a caller. */
+export interface Principal {
+  /** The identity's URI, or `anonymous`. */
+  readonly name: PrincipalName;
+}
+
+/** The principal of all unauthenticated callers. */
+export const anonymous: Principal = { name: 'anonymous' };
+
+/** `identity` is `undefined` for an unauthenticated connection. */
+export function principalOf(identity: Identity | undefined): Principal {
+  return identity === undefined ? anonymous : { name: uriOf(identity) };
+}
+
+/** Per-caller resource limits. */
+export interface CallerLimits {
+  /** Pending requests. */
+  readonly requestsMax: number;
+  /** Open streams. */
+  readonly streamsMax: number;
+}
+
+export interface Caller {
+  readonly principal: Principal;
+  readonly limits: CallerLimits;
+  /** The source address, for per-address limits. Empty for this machine, which is exempt from them. */
+  readonly address: string;
+  /** Whether it can decode a session slot in a response. An older client would close its connection. */
+  readonly knowsSlots: boolean;
+  /** Whether it can decode the health field of a status response. Default false. */
+  readonly knowsHealth?: boolean;
+  /** The caller has disconnected. Responses to it are dropped. */
+  readonly isGone: boolean;
+  /**
+   * Bytes that its connection can accept now. At 0 or less, wait until it has drained. Responses queued in
+   * the current tick are not counted yet.
+   */
+  readonly writableBytes: number;
+  /** Whether the caller has cancelled this request. */
+  isCancelled(requestId: number): boolean;
+  /**
+   * Delivers the single response to a request. Never throws: a response that cannot be sent becomes an error
+   * for this caller or closes its connection, and does not affect other callers.
+   */
+  respond(frame: ResponseFrame): void;
+}
+
+/**
+ * Counts one caller's pending requests and tracks which are cancelled. Only for requests that get exactly one
+ * response.
+ */
+export class PendingRequests {
+  private readonly requestsMax: number;
+  private waiting = 0;
+  /** Holds only ids that may still get a response. */
+  private readonly cancelled = new Set<number>();
+
+  constructor(requestsMax: number) {
+    this.requestsMax = requestsMax;
+  }
+
+  get count(): number {
+    return this.waiting;
+  }
+
+  /** Returns false, without counting the request, if the limit is reached. */
+  begin(): boolean {
+    if (this.waiting >= this.requestsMax) return false;
+    this.waiting++;
+    return true;
+  }
+
+  cancel(requestId: number): void {
+    if (this.cancelled.size < this.waiting) this.cancelled.add(requestId);
+  }
+
+  isCancelled(requestId: number): boolean {
+    return this.cancelled.size > 0 && this.cancelled.has(requestId);
+  }
+
+  /** Marks the request as finished. Returns false if it was cancelled. */
+  end(requestId: number): boolean {
+    const isWanted = this.cancelled.size === 0 || !this.cancelled.delete(requestId);
+    this.waiting--;
+    // Any remaining ids refer to requests that do not exist.
+    if (this.waiting === 0) this.cancelled.clear();
+    return isWanted;
+  }
+}
+
+/** Builds an error response. */
+export function errorResponse(
+  requestId: number,
+  code: string,
+  message: string,
+  outcome: ErrorResponse['outcome'] = 'none',
+): ErrorResponse {
+  return { kind: 'error', requestId, code, message, outcome };
+}
+
+/**
+ * Whether the error shows that this node's disk is corrupt or failing. It must stop the node instead of
+ * becoming a response.
+ */
+export function isStorageFailure(error: unknown): boolean {
+  return KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');
+}

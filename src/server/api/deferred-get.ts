@@ -1,0 +1,61 @@
+// Runs a single-key read as a heavy read when it is too costly to do inline, because the value is large or
+// the revision is old. The result is delivered exactly once, and never after a halt.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Millis } from '../../base/env.js';
+import type { KeyRecord, Revision } from '../../kv/commands.js';
+import type { Pace, StateMachine } from '../../kv/state-machine.js';
+import { wireLimits } from '../../wire/limits.js';
+import type { Caller } from './caller.js';
+import type { HeavyRead } from './heavy-reads.js';
+
+/** A read of one key on behalf of any request. */
+export interface DeferredGet {
+  readonly caller: Caller;
+  readonly requestId: number;
+  readonly deadlineMs: Millis;
+  readonly key: ByteString;
+  /** 0 means the latest revision. */
+  readonly revision: Revision;
+  /** Called once, with the record and the revision that was read, or with an error. */
+  deliver(error: Error | undefined, revision: Revision, record: KeyRecord | undefined): void;
+}
+
+/** Query options for a range of one key. */
+const onePage = {
+  limit: 1,
+  reverse: false,
+  keysOnly: false,
+  pageRecordsMax: 1,
+  pageBytesMax: wireLimits.pageBytesMax,
+} as const;
+
+export function heavyReadOf(
+  request: DeferredGet,
+  stateMachine: Pick<StateMachine, 'revision' | 'getCached' | 'range'>,
+  isHalted: () => boolean,
+): HeavyRead {
+  const { caller, requestId, deadlineMs, key, revision } = request;
+  const read = (pace: Pace, deliver: DeferredGet['deliver']): void => {
+    const known = stateMachine.getCached(key, revision);
+    if (known !== undefined)
+      return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
+    const query = { ...onePage, start: key, end: `${key}\x00`, revision };
+    stateMachine.range(query, (error, page) => deliver(error, page.revision, page.records[0]), pace);
+  };
+  return {
+    caller,
+    requestId,
+    deadlineMs,
+    begin: (pace, ended) => {
+      const deliver: DeferredGet['deliver'] = (error, at, record) => {
+        if (!isHalted()) request.deliver(error, at, record);
+        ended();
+      };
+      // Go through `pace` first. Otherwise the next read would start in the same tick, before this response
+      // counts against the send buffer.
+      pace((error) => (error === undefined ? read(pace, deliver) : deliver(error, 0, undefined)), 0);
+    },
+    reject: (error) => request.deliver(error, 0, undefined),
+  };
+}

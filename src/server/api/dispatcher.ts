@@ -1,0 +1,76 @@
+// The single entry point for requests and new streams, from any protocol or from within the process. Each
+// arrives here with its caller and is routed to the services of the current replica.
+
+import { KvorumError } from '../../base/errors.js';
+import { backupTopic } from '../../wire/clients/backups.js';
+import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
+import { watchTopic } from '../../wire/clients/watches.js';
+import { errorResponse, type Caller } from './caller.js';
+import { Streams, type StreamCaller, type StreamsOptions, type StreamTopic } from './streams.js';
+
+type StreamFrameKind = 'openStream' | 'streamCredit' | 'closeStream';
+
+/**
+ * A request frame. Excludes the handshake, stream frames, and `ping` and `cancel`, which the connection
+ * handles itself.
+ */
+export type RequestFrame = Exclude<ClientFrame, { kind: 'hello' | 'cancel' | 'ping' | StreamFrameKind }>;
+
+/** Flow control for streams that are open. A stream is opened only by `Dispatcher.openStream`. */
+export type OpenStreams = Omit<Streams, 'open'>;
+
+export interface DispatchTargets {
+  readonly requests: { receive(caller: Caller, frame: RequestFrame): void };
+  readonly watches: StreamTopic;
+  readonly backups: StreamTopic;
+}
+
+/** `topics` are those that exist without a replica. */
+export interface DispatcherOptions extends StreamsOptions {
+  /** The services of the current replica; `undefined` until the node has one. */
+  services(): DispatchTargets | undefined;
+}
+
+export const notRunningMessage = 'this node is not a running member now; try another node';
+
+export class Dispatcher {
+  private readonly options: DispatcherOptions;
+  private readonly allStreams: Streams;
+
+  constructor(options: DispatcherOptions) {
+    this.options = options;
+    const topics = {
+      ...options.topics,
+      [watchTopic]: this.replicaTopic('watches'),
+      [backupTopic]: this.replicaTopic('backups'),
+    };
+    this.allStreams = new Streams({ ...options, topics });
+  }
+
+  get streams(): OpenStreams {
+    return this.allStreams;
+  }
+
+  /** Without a replica, the response is `UNAVAILABLE`. */
+  request(caller: Caller, frame: RequestFrame): void {
+    const services = this.options.services();
+    if (services === undefined)
+      caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', notRunningMessage));
+    else services.requests.receive(caller, frame);
+  }
+
+  /** Without a replica, a watch or backup ends with `UNAVAILABLE`. Throws as `Streams.open` does. */
+  openStream(caller: StreamCaller, frame: OpenStream): void {
+    this.allStreams.open(caller, frame);
+  }
+
+  private replicaTopic(name: 'watches' | 'backups'): StreamTopic {
+    return {
+      open: (argument, out, caller) => {
+        const services = this.options.services();
+        if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
+        return services[name].open(argument, out, caller);
+      },
+    };
+  }
+}

@@ -1,0 +1,277 @@
+// Schedules reads that cost more than a plain get: ranges, counts, large values and old revisions.
+//
+// Few run at once, which bounds their memory. Each runs in pieces whose size is known in advance and charged
+// to a node-wide budget. Pieces run round-robin within time slices, and waiting reads start round-robin by
+// caller. A read does not start while its caller's send buffer is full, so it holds no data while it waits.
+// Every read gets exactly one response, and is aborted between pieces if its deadline passes or its caller
+// disconnects.
+
+import type { Clock, Done, Millis, TimerHandle, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { Pace } from '../../kv/state-machine.js';
+import type { Caller } from './caller.js';
+
+export interface HeavyRead {
+  readonly caller: Caller;
+  readonly requestId: number;
+  readonly deadlineMs: Millis;
+  /** Starts the read. It calls `pace` between pieces, and `ended` after it has responded. */
+  begin(pace: Pace, ended: () => void): void;
+  /** Rejects a read that has not started. */
+  reject(error: KvorumError): void;
+}
+
+export interface HeavyReadsOptions {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly sliceMs: Millis;
+}
+
+/** Concurrent reads per node and per caller. Each may hold 2 MiB: a page and the records read to build it. */
+const runningMax = 16;
+const callerRunningMax = 4;
+
+/**
+ * Bytes being read from the store at once, over all reads. A single larger piece is allowed. Log syncs share
+ * the small thread pool and results are verified on the event loop, so neither may queue up after megabytes
+ * of reads.
+ */
+const readingBytesMax = 2 * 1_048_576;
+
+/** Queued reads per node and per caller. */
+export const heavyWaitingMax = 65_536;
+export const callerHeavyWaitingMax = 32_768;
+
+/** How often the deadlines of queued reads are checked. */
+const waitCheckMs = 50;
+
+interface Piece {
+  readonly read: HeavyRead;
+  readonly bytes: number;
+  readonly goOn: Done;
+}
+
+/** One caller's queued and running reads. */
+interface CallerQueue {
+  readonly caller: Caller;
+  waiting: HeavyRead[];
+  running: number;
+}
+
+// Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
+// each would block the event loop.
+const cancelled = new KvorumError('ABORTED', 'the client cancelled the request');
+const timedOut = new KvorumError('TIMEOUT', 'the read did not finish in time; request less data at a time');
+const readTooSlowly = new KvorumError(
+  'OVERLOADED',
+  'the client reads its responses too slowly: its send buffer stayed full until the deadline; request less data at a time',
+);
+
+export class HeavyReads {
+  private readonly options: HeavyReadsOptions;
+  /** In round-robin order. */
+  private readonly queues = new Map<Caller, CallerQueue>();
+  private runningCount = 0;
+  private waitingCount = 0;
+  private readingBytes = 0;
+  private pieces: Piece[] = [];
+  private isPieceDue = false;
+  private isBeginDue = false;
+  private checkTimer: TimerHandle | undefined;
+  private halted = false;
+
+  constructor(options: HeavyReadsOptions) {
+    this.options = options;
+  }
+
+  get running(): number {
+    return this.runningCount;
+  }
+
+  get waiting(): number {
+    return this.waitingCount;
+  }
+
+  /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
+  add(read: HeavyRead): void {
+    let queue = this.queues.get(read.caller);
+    if (this.waitingCount >= heavyWaitingMax) return rejectQueueFull(read, heavyWaitingMax, 'on this node');
+    if (queue !== undefined && queue.waiting.length >= callerHeavyWaitingMax) {
+      return rejectQueueFull(read, callerHeavyWaitingMax, 'on this connection');
+    }
+    if (queue === undefined) {
+      queue = { caller: read.caller, waiting: [], running: 0 };
+      this.queues.set(read.caller, queue);
+    }
+    queue.waiting.push(read);
+    this.waitingCount++;
+    this.scheduleBegin();
+    this.armDeadlineTimer();
+  }
+
+  /** Retries the queued reads. Called at the end of a tick and when a connection has drained. */
+  retryQueued(): void {
+    if (this.waitingCount > 0) this.scheduleBegin();
+  }
+
+  halt(): void {
+    this.halted = true;
+    if (this.checkTimer !== undefined) this.options.timers.clear(this.checkTimer);
+  }
+
+  /** Deferred to a new tick, so that earlier responses have been sent and count against the send buffers. */
+  private scheduleBegin(): void {
+    if (this.isBeginDue || this.halted) return;
+    this.isBeginDue = true;
+    this.options.timers.defer(() => {
+      this.isBeginDue = false;
+      if (!this.halted) this.beginSome();
+    });
+  }
+
+  /** Starts one read per caller, round-robin, until `runningMax` is reached. */
+  private beginSome(): void {
+    let begun: number;
+    do {
+      begun = 0;
+      for (const queue of [...this.queues.values()]) {
+        if (this.runningCount >= runningMax) return;
+        this.dropAborted(queue);
+        const read = queue.waiting[0];
+        if (read === undefined || queue.running >= callerRunningMax || queue.caller.writableBytes <= 0)
+          continue;
+        queue.waiting.shift();
+        this.waitingCount--;
+        // Move this caller to the end of the round-robin order.
+        this.queues.delete(queue.caller);
+        this.queues.set(queue.caller, queue);
+        this.begin(queue, read);
+        begun++;
+      }
+    } while (begun > 0);
+  }
+
+  private begin(queue: CallerQueue, read: HeavyRead): void {
+    queue.running++;
+    this.runningCount++;
+    let readingBytes = 0;
+    const releaseBytes = (): void => {
+      this.readingBytes -= readingBytes;
+      readingBytes = 0;
+      this.schedulePiece();
+    };
+    const pace: Pace = (goOn, bytes) => {
+      const begin: Done = (error) => {
+        if (error === undefined) {
+          readingBytes = bytes;
+          this.readingBytes += bytes;
+        }
+        goOn(error);
+      };
+      this.pieces.push({ read, bytes, goOn: begin });
+      releaseBytes();
+    };
+    read.begin(pace, () => {
+      releaseBytes();
+      queue.running--;
+      this.runningCount--;
+      this.forgetEmpty(queue);
+      this.retryQueued();
+    });
+  }
+
+  private schedulePiece(): void {
+    if (this.isPieceDue || this.halted || this.pieces.length === 0) return;
+    this.isPieceDue = true;
+    this.options.timers.defer(() => {
+      this.isPieceDue = false;
+      if (!this.halted) this.slice();
+    });
+  }
+
+  /** Runs pieces in FIFO order. Each read has at most one piece queued, so the reads alternate. */
+  private slice(): void {
+    const { clock, sliceMs } = this.options;
+    const startedMs = clock.nowMs();
+    const pieces = this.pieces;
+    this.pieces = [];
+    const kept: Piece[] = [];
+    let at = 0;
+    for (let nowMs = startedMs; at < pieces.length && nowMs - startedMs < sliceMs; nowMs = clock.nowMs()) {
+      const piece = pieces[at++] as Piece;
+      const why = abortReason(piece.read, nowMs);
+      // Only a zero-byte piece may overtake pieces that wait for the byte budget, so none starves.
+      const isNext = piece.bytes === 0 || (kept.length === 0 && this.fitsBudget(piece.bytes));
+      if (why === undefined && !isNext) kept.push(piece);
+      else piece.goOn(why);
+    }
+    const left = pieces.slice(at);
+    this.pieces = [...kept, ...left, ...this.pieces];
+    // Pieces that wait for the byte budget are retried when a store read finishes.
+    if (this.pieces.length > kept.length) this.schedulePiece();
+  }
+
+  private fitsBudget(bytes: number): boolean {
+    return this.readingBytes === 0 || this.readingBytes + bytes <= readingBytesMax;
+  }
+
+  /** Rejects the cancelled and expired reads at the head of the queue. */
+  private dropAborted(queue: CallerQueue): void {
+    const nowMs = this.options.clock.nowMs();
+    const kept = queue.waiting.findIndex((read) => abortReason(read, nowMs) === undefined);
+    // The common case. It avoids copying a long queue for each read that starts.
+    if (kept === 0) return;
+    this.rejectAll(queue, kept < 0 ? queue.waiting : queue.waiting.slice(0, kept), nowMs);
+    queue.waiting = kept < 0 ? [] : queue.waiting.slice(kept);
+    this.forgetEmpty(queue);
+  }
+
+  private rejectAll(queue: CallerQueue, reads: readonly HeavyRead[], nowMs: Millis): void {
+    for (const read of reads) {
+      this.waitingCount--;
+      read.reject(abortReason(read, nowMs) ?? deadlineError(queue.caller));
+    }
+  }
+
+  private forgetEmpty(queue: CallerQueue): void {
+    if (queue.running === 0 && queue.waiting.length === 0) this.queues.delete(queue.caller);
+  }
+
+  private armDeadlineTimer(): void {
+    if (this.checkTimer !== undefined || this.halted || this.waitingCount === 0) return;
+    this.checkTimer = this.options.timers.set(waitCheckMs, () => {
+      this.checkTimer = undefined;
+      if (this.halted) return;
+      for (const queue of [...this.queues.values()]) this.rejectExpired(queue);
+      this.scheduleBegin();
+      this.armDeadlineTimer();
+    });
+  }
+
+  private rejectExpired(queue: CallerQueue): void {
+    const nowMs = this.options.clock.nowMs();
+    const late = queue.waiting.filter((read) => abortReason(read, nowMs) !== undefined);
+    if (late.length === 0) return;
+    queue.waiting = queue.waiting.filter((read) => abortReason(read, nowMs) === undefined);
+    this.rejectAll(queue, late, nowMs);
+    this.forgetEmpty(queue);
+  }
+}
+
+function abortReason({ caller, requestId, deadlineMs }: HeavyRead, nowMs: Millis): KvorumError | undefined {
+  if (caller.isGone || caller.isCancelled(requestId)) return cancelled;
+  return nowMs >= deadlineMs ? deadlineError(caller) : undefined;
+}
+
+function deadlineError({ writableBytes: roomBytes }: Caller): KvorumError {
+  return roomBytes > 0 ? timedOut : readTooSlowly;
+}
+
+function rejectQueueFull(read: HeavyRead, max: number, where: string): void {
+  read.reject(
+    new KvorumError(
+      'OVERLOADED',
+      `${max} reads of ranges, counts or large values are queued ${where}; send fewer at a time`,
+    ),
+  );
+}

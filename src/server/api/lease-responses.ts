@@ -1,0 +1,80 @@
+// Builds the responses that list leases and their keys. A principal sees only the leases that it may use.
+
+import { KvorumError } from '../../base/errors.js';
+import type { StateMachine } from '../../kv/state-machine.js';
+import { mayUse } from '../../kv/tables/owner.js';
+import type { LeaseSummary, LeaseKeysResponse, LeasesResponse } from '../../wire/clients/responses.js';
+import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
+import { wireLimits } from '../../wire/limits.js';
+import { anonymous, type Principal } from './caller.js';
+
+type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
+type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
+
+/** Leases fetched per batch, before those of other principals are filtered out. */
+const batchSize = 1_000;
+
+/** Lists the leases that the principal may use. Returns `undefined` while an entry is partly applied. */
+export function leasesResponse(
+  state: LeaseState,
+  frame: LeasesRequest,
+  principal: Principal,
+): LeasesResponse | undefined {
+  const { requestId } = frame;
+  const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
+  const leases: LeaseSummary[] = [];
+  for (let { after } = frame; ;) {
+    const found = state.leasesAfter(after, batchSize);
+    if (found === undefined) return undefined;
+    for (const lease of found) {
+      if (!isAccessibleTo(lease, principal)) continue;
+      if (leases.length === limit) return { kind: 'leases', requestId, leases, more: true };
+      leases.push(leaseInfoOf(state, lease));
+    }
+    const last = found.at(-1);
+    if (last === undefined) return { kind: 'leases', requestId, leases, more: false };
+    after = last.id;
+  }
+}
+
+/**
+ * Lists a lease's keys. Returns `undefined` while an entry is partly applied. Throws `LEASE_NOT_FOUND`, or
+ * `DENIED` for another principal's lease.
+ */
+export function leaseKeysResponse(
+  state: LeaseState,
+  frame: LeaseKeysRequest,
+  principal: Principal,
+): LeaseKeysResponse | undefined {
+  const { requestId, leaseId, after } = frame;
+  const found = state.leasesAfter(leaseId - 1, 1);
+  if (found === undefined) return undefined;
+  const [lease] = found;
+  if (lease?.id !== leaseId) {
+    throw new KvorumError(
+      'LEASE_NOT_FOUND',
+      `lease ${leaseId} not found (expired, revoked or never granted)`,
+    );
+  }
+  if (!isAccessibleTo(lease, principal)) {
+    throw new KvorumError('DENIED', `lease ${leaseId} belongs to another client identity`);
+  }
+  const remaining = [...lease.keys].filter((key) => key > after).sort((a, b) => (a < b ? -1 : 1));
+  const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
+  let bytes = 0;
+  const keys = remaining
+    .slice(0, limit)
+    .filter((key) => (bytes += key.length) <= wireLimits.pageBytesMax)
+    .map((key) => ({ key }));
+  const more = keys.length < remaining.length;
+  return { kind: 'leaseKeys', requestId, ...leaseInfoOf(state, lease), keys, more };
+}
+
+function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {
+  return mayUse(owner, principal === anonymous ? undefined : principal.name);
+}
+
+function leaseInfoOf({ clusterTimeMs }: LeaseState, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {
+  const remainingMs = Math.max(0, deadlineMs - clusterTimeMs);
+  return { leaseId: id, ttlMs, remainingMs, keyCount: keys.size };
+}

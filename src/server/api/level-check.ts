@@ -1,0 +1,75 @@
+// Rejects commands that the cluster's format level does not support, before they enter the log. Apply
+// (kv/execute.ts) checks logged commands against the same levels.
+
+import { KvorumError } from '../../base/errors.js';
+import { isBySlot, type ClientCommand } from '../../kv/commands.js';
+import {
+  newestFeatureOf,
+  type CommandFeature,
+  type LevelledKind,
+  type Software,
+} from '../../kv/format-level.js';
+import { anonymous, type Caller } from './caller.js';
+
+/**
+ * Returns the error for a command that this format level does not support, or `undefined`. `isNewest` means
+ * that no higher level has been acknowledged. A new leader knows that only after it has applied everything
+ * committed before its term.
+ */
+export function checkCommandLevel(
+  command: ClientCommand,
+  formatLevel: number,
+  isNewest: boolean,
+  { commandLevels }: Software,
+): KvorumError | undefined {
+  // The client was given a slot, so the level has been upgraded and this node is stale. That holds even with
+  // `isNewest`: the node may have been deposed without noticing. `UNSUPPORTED` would fail the write for good.
+  if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
+    return new KvorumError(
+      'UNAVAILABLE',
+      `session slots need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
+    );
+  }
+  const part = newestFeatureOf(command, commandLevels);
+  const needed = commandLevels[part];
+  if (needed <= formatLevel) return undefined;
+  if (isNewest) return unsupported(part);
+  return new KvorumError(
+    'UNAVAILABLE',
+    `${describePart(part)} needs format level ${needed}, and the new leader has not confirmed the format level yet; retry`,
+  );
+}
+
+/**
+ * Returns a retryable error for an authenticated caller while the format level is unconfirmed, or
+ * `undefined`. See `checkCommandLevel` for `isNewest`. A new leader does not know yet whether commands carry
+ * their principal, and a command without one would be denied access to its caller's own session.
+ */
+export function checkPrincipalLevel(
+  { principal }: Pick<Caller, 'principal'>,
+  formatLevel: number,
+  isNewest: boolean,
+  { commandLevels }: Software,
+): KvorumError | undefined {
+  if (isNewest || principal === anonymous || commandLevels.principal <= formatLevel) return undefined;
+  return new KvorumError('UNAVAILABLE', 'the new leader has not confirmed the format level yet; retry');
+}
+
+/**
+ * The error for a command that needs a format upgrade, whether it was detected before proposing or in apply.
+ */
+export function unsupported(part: LevelledKind): KvorumError {
+  return new KvorumError(
+    'UNSUPPORTED',
+    `the cluster's format level does not support ${describePart(part)} yet: run kvorum upgrade once every member runs the newer version`,
+  );
+}
+
+const partDescriptions: Readonly<Record<CommandFeature, string>> = {
+  putWithLease: 'a put with a lease',
+  guard: 'a write with a guard',
+};
+
+function describePart(part: LevelledKind): string {
+  return part === 'putWithLease' || part === 'guard' ? partDescriptions[part] : `the operation ${part}`;
+}

@@ -1,0 +1,197 @@
+// Requests and streams from within the node's process. A remote client learns from its closed connection that
+// the replica has ended. A local caller has no connection, so its pending requests and open streams are
+// tracked here and end with `UNAVAILABLE`.
+
+import { KvorumError } from '../../base/errors.js';
+import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
+import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/requests.js';
+import type { Contain } from '../error-boundary.js';
+import {
+  errorResponse,
+  isStorageFailure,
+  type ResponseFrame,
+  type Caller,
+  type CallerLimits,
+  type Principal,
+} from './caller.js';
+import { notRunningMessage, type Dispatcher, type RequestFrame } from './dispatcher.js';
+import type { StreamCaller } from './streams.js';
+
+export interface LocalCallersOptions {
+  readonly dispatcher: Dispatcher;
+  /** Whether a replica runs and has not been halted. */
+  isServing(): boolean;
+  /** Resumes the reads that wait for a caller's buffer to drain. */
+  drained(): void;
+  readonly contain: Contain;
+}
+
+/** Requests that may still take effect after the replica has ended. */
+const mutations: ReadonlySet<RequestFrame['kind']> = new Set([
+  'write',
+  'raiseFormat',
+  'changeMember',
+  'join',
+]);
+
+/** Represents one local caller to the services of one replica. */
+class LocalLink implements StreamCaller {
+  readonly principal: Principal;
+  readonly limits: CallerLimits;
+  readonly address: string;
+  readonly knowsSlots: boolean;
+  readonly knowsHealth: boolean;
+  /** Keyed by an internal id, so that a caller that reuses an id still gets one response per request. */
+  readonly pending = new Map<number, Pick<RequestFrame, 'kind' | 'requestId'>>();
+  readonly streamIds = new Set<number>();
+  lastRequestId = 0;
+  isClosed = false;
+  private readonly caller: Caller | StreamCaller;
+
+  constructor(caller: Caller) {
+    this.caller = caller;
+    this.principal = caller.principal;
+    this.limits = caller.limits;
+    this.address = caller.address;
+    this.knowsSlots = caller.knowsSlots;
+    this.knowsHealth = caller.knowsHealth ?? false;
+  }
+
+  get isGone(): boolean {
+    return this.isClosed || this.caller.isGone;
+  }
+
+  get writableBytes(): number {
+    return this.caller.writableBytes;
+  }
+
+  isCancelled(id: number): boolean {
+    const request = this.pending.get(id);
+    return request === undefined || this.caller.isCancelled(request.requestId);
+  }
+
+  respond(frame: ResponseFrame): void {
+    const request = this.pending.get(frame.requestId);
+    if (request === undefined) return;
+    this.pending.delete(frame.requestId);
+    this.caller.respond({ ...frame, requestId: request.requestId });
+  }
+
+  sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
+    for (const { kind, requestId } of frames) if (kind === 'streamEnd') this.streamIds.delete(requestId);
+    if ('sendFrames' in this.caller) this.caller.sendFrames(frames);
+  }
+}
+
+/**
+ * A caller's `respond` and `sendFrames` run synchronously inside the node, possibly before the call that caused them
+ * returns. They must neither throw nor call the node. A caller that is finished must be released.
+ */
+export class LocalCallers {
+  private readonly options: LocalCallersOptions;
+  private readonly links = new Map<Caller, LocalLink>();
+
+  constructor(options: LocalCallersOptions) {
+    this.options = options;
+  }
+
+  /** The caller gets exactly one response, whatever state the node is in. */
+  request(caller: Caller, frame: RequestFrame): void {
+    const { kind, requestId } = frame;
+    if (!this.options.isServing()) {
+      caller.respond(errorResponse(requestId, 'UNAVAILABLE', notRunningMessage));
+      return;
+    }
+    const link = this.linkOf(caller);
+    if (link.pending.size >= link.limits.requestsMax) {
+      const message = `this caller has ${link.pending.size} pending requests, which is its limit; retry later`;
+      caller.respond(errorResponse(requestId, 'OVERLOADED', message));
+      return;
+    }
+    const id = ++link.lastRequestId;
+    link.pending.set(id, { kind, requestId });
+    this.options.contain(() => this.options.dispatcher.request(link, { ...frame, requestId: id }));
+  }
+
+  /** The ids of a caller's streams must ascend. Unless the caller closes it, a stream ends with one `streamEnd`. */
+  openStream(caller: StreamCaller, frame: OpenStream): void {
+    const { requestId } = frame;
+    if (!this.options.isServing()) {
+      caller.sendFrames([streamEnd(requestId, 'UNAVAILABLE', notRunningMessage)]);
+      return;
+    }
+    const link = this.linkOf(caller);
+    const wasOpen = link.streamIds.has(requestId);
+    link.streamIds.add(requestId);
+    this.endOnError(link, requestId, wasOpen, () => this.options.dispatcher.openStream(link, frame));
+  }
+
+  /** Has no effect on a stream that has ended. */
+  credit(caller: StreamCaller, frame: StreamCredit): void {
+    const link = this.links.get(caller);
+    if (link?.streamIds.has(frame.requestId) !== true) return;
+    this.endOnError(link, frame.requestId, true, () => this.options.dispatcher.streams.credit(link, frame));
+  }
+
+  /** Has no effect on a stream that has ended. */
+  closeStream(caller: StreamCaller, frame: CloseStream): void {
+    const link = this.links.get(caller);
+    if (link?.streamIds.delete(frame.requestId) !== true) return;
+    this.options.contain(() => this.options.dispatcher.streams.close(link, frame));
+  }
+
+  /** The caller's `writableBytes` is positive again. */
+  drained(caller: Caller): void {
+    const link = this.links.get(caller);
+    if (link === undefined) return;
+    this.options.contain(() => {
+      this.options.dispatcher.streams.drained(link);
+      this.options.drained();
+    });
+  }
+
+  /** Closes the caller's streams and drops the responses to its pending requests. */
+  release(caller: Caller): void {
+    const link = this.links.get(caller);
+    if (link === undefined) return;
+    this.links.delete(caller);
+    link.isClosed = true;
+    link.pending.clear();
+    this.options.dispatcher.streams.release(link);
+  }
+
+  /** Ends all pending requests and open streams with `UNAVAILABLE`. The callers may be used again. */
+  closeAll(reason: string): void {
+    for (const [caller, link] of [...this.links]) {
+      for (const [id, { kind }] of link.pending) {
+        link.respond(errorResponse(id, 'UNAVAILABLE', reason, mutations.has(kind) ? 'unknown' : 'none'));
+      }
+      this.release(caller);
+      const ends = [...link.streamIds].map((id) => streamEnd(id, 'UNAVAILABLE', reason));
+      if (ends.length > 0) link.sendFrames(ends);
+    }
+  }
+
+  private linkOf(caller: Caller): LocalLink {
+    const link = this.links.get(caller) ?? new LocalLink(caller);
+    this.links.set(caller, link);
+    return link;
+  }
+
+  /** A protocol violation, which would close a remote client's connection, ends only this stream. */
+  private endOnError(link: LocalLink, requestId: number, isOpen: boolean, run: () => void): void {
+    this.options.contain(() => {
+      try {
+        run();
+      } catch (error) {
+        if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
+        if (isOpen) this.options.dispatcher.streams.close(link, { kind: 'closeStream', requestId });
+        link.sendFrames([streamEnd(requestId, error.code, error.message)]);
+      }
+    });
+  }
+}
+
+function streamEnd(requestId: number, code: string, message: string): StreamEnd {
+  return { kind: 'streamEnd', requestId, code, message };
+}

@@ -1,0 +1,192 @@
+// Tracks writes from arrival to apply: collects them during a tick, batches them into log entries, and
+// matches results to callers. If another leader overwrites the entry, the write fails with `NOT_LEADER`. The
+// client retries with the same session header, so the write is still applied once.
+
+import { AscendingMap } from '../../base/ascending-map.js';
+import type { LogIndex, Term } from '../../raft/types.js';
+import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
+import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
+import { principalTagBytes } from '../../wire/commands/principal.js';
+import { entryLimits } from '../../wire/limits.js';
+import { anonymous, type Caller } from './caller.js';
+
+/** A validated write, both encoded (for the log) and decoded (for this node's own apply). */
+export interface PendingWrite {
+  readonly caller: Caller;
+  readonly requestId: number;
+  readonly bytes: Uint8Array;
+  readonly command: ClientCommand;
+}
+
+/** The writes of one entry. */
+export interface Batch {
+  readonly payload: Uint8Array;
+  readonly times: EntryTimes;
+  readonly writes: readonly PendingWrite[];
+}
+
+interface InFlight {
+  readonly term: Term;
+  readonly batch: Batch;
+}
+
+export interface ProposalLimits {
+  readonly pendingCommandsMax: number;
+  readonly pendingCommandBytesMax: number;
+}
+
+/** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
+const proposalBytesMax = 2 * 1_048_576;
+
+export class Proposals {
+  private readonly limits: ProposalLimits;
+  private readonly principalLevel: number;
+  private queued: PendingWrite[] = [];
+  /** Keyed by log index. */
+  private readonly inFlight = new AscendingMap<InFlight>();
+  /** Totals over all queued and in-flight writes, checked against the limits. */
+  private commands = 0;
+  private bytes = 0;
+
+  /** `principalLevel` is the first format level at which commands carry their principal. */
+  constructor(limits: ProposalLimits, principalLevel: number) {
+    this.limits = limits;
+    this.principalLevel = principalLevel;
+  }
+
+  get pendingCommands(): number {
+    return this.commands;
+  }
+
+  get pendingBytes(): number {
+    return this.bytes;
+  }
+
+  get hasQueued(): boolean {
+    return this.queued.length > 0;
+  }
+
+  /** Returns false, without queuing the write, if a limit is reached. */
+  add(write: PendingWrite): boolean {
+    if (this.commands >= this.limits.pendingCommandsMax) return false;
+    if (this.commands > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax)
+      return false;
+    this.commands++;
+    this.bytes += write.bytes.length;
+    this.queued.push(write);
+    return true;
+  }
+
+  /**
+   * Packs up to `proposalBytesMax` of the queued writes into as few entries as possible, encoded for
+   * `formatLevel`. The rest stays queued.
+   */
+  takeBatches(formatLevel: number, stamp: () => EntryTimes): Batch[] {
+    const batches: Batch[] = [];
+    let writes: PendingWrite[] = [];
+    let bytes = 0;
+    const close = (): void => {
+      if (writes.length === 0) return;
+      const times = stamp();
+      const payload = encodeEntryPayload(
+        times,
+        formatLevel,
+        writes.map((write) => write.bytes),
+        writes.some(hasPrincipal) ? writes.map((write) => write.command.principal) : undefined,
+      );
+      batches.push({ payload, times, writes });
+      writes = [];
+      bytes = 0;
+    };
+    const logsPrincipals = formatLevel >= this.principalLevel;
+    let taken = 0;
+    let takenBytes = 0;
+    for (const queued of this.queued) {
+      const write = logsPrincipals ? withPrincipal(queued) : queued;
+      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal);
+      takenBytes += writeBytes;
+      if (taken > 0 && takenBytes > proposalBytesMax) break;
+      taken++;
+      if (writes.length >= entryLimits.commandsMax || bytes + writeBytes > entryLimits.bytesMax) close();
+      writes.push(write);
+      bytes += writeBytes;
+    }
+    close();
+    this.queued = this.queued.slice(taken);
+    return batches;
+  }
+
+  /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
+  appended(batches: readonly Batch[], term: Term, firstIndex: LogIndex): void {
+    batches.forEach((batch, offset) => this.inFlight.set(firstIndex + offset, { term, batch }));
+  }
+
+  /** The batch of an entry that this node proposed, which saves decoding the entry. */
+  batchOf(index: LogIndex, term: Term): Batch | undefined {
+    const found = this.inFlight.get(index);
+    return found?.term === term ? found.batch : undefined;
+  }
+
+  /**
+   * Passes each write of an applied entry its result. The result is `undefined` if another leader's entry
+   * replaced it.
+   */
+  applied(
+    index: LogIndex,
+    term: Term,
+    results: readonly CommandResult[],
+    respond: (write: PendingWrite, result: CommandResult | undefined) => void,
+  ): void {
+    const found = this.inFlight.get(index);
+    if (found === undefined) return;
+    this.inFlight.delete(index);
+    found.batch.writes.forEach((write, position) => {
+      this.release(write);
+      respond(write, found.term === term ? results[position] : undefined);
+    });
+  }
+
+  /** Releases writes that were rejected, or whose outcome this node will not learn. */
+  drop(batches: readonly Batch[], respond: (write: PendingWrite) => void): void {
+    for (const batch of batches) {
+      for (const write of batch.writes) {
+        this.release(write);
+        respond(write);
+      }
+    }
+  }
+
+  /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
+  dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
+    const queued = this.queued;
+    this.queued = [];
+    const batches = this.inFlight.values().map((entry) => entry.batch);
+    this.inFlight.clear();
+    for (const write of queued) {
+      this.release(write);
+      respond(write, false);
+    }
+    this.drop(batches, (write) => respond(write, true));
+  }
+
+  private release(write: PendingWrite): void {
+    this.commands--;
+    this.bytes -= write.bytes.length;
+  }
+}
+
+/**
+ * Attaches the caller's principal, so that the command equals what other members decode from the log.
+ * Anonymous writes are unchanged.
+ */
+function withPrincipal(write: PendingWrite): PendingWrite {
+  const { caller, requestId, bytes, command } = write;
+  const { session, operation, guard } = command;
+  if (caller.principal === anonymous) return write;
+  const attributed = clientCommand(session, operation, guard, caller.principal.name);
+  return { caller, requestId, bytes, command: attributed };
+}
+
+function hasPrincipal({ command }: PendingWrite): boolean {
+  return command.principal !== undefined;
+}

@@ -1,0 +1,570 @@
+// Serves reads. A linearizable read joins this node's next ReadIndex round (§6.4), on the leader or a
+// follower, and is served from local state once that index is applied. No read sees state older than its
+// consistency level allows.
+
+import { AscendingMap } from '../../base/ascending-map.js';
+import { assertNever } from '../../base/assert.js';
+import type { Clock, Millis, TimerHandle, NodeTimers } from '../../base/env.js';
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { KeyRecord, Revision } from '../../kv/commands.js';
+import type { Heavy, StateMachine } from '../../kv/state-machine.js';
+import type { ConfirmedRead } from '../../raft/io.js';
+import type { LogIndex } from '../../raft/types.js';
+import type {
+  GetRequest,
+  LeaseKeysRequest,
+  LeasesRequest,
+  ReadTransactionRequest,
+  RevisionAtRequest,
+} from '../../wire/clients/requests.js';
+import {
+  errorResponse,
+  isStorageFailure,
+  type ResponseFrame,
+  type Caller,
+  type Principal,
+} from './caller.js';
+import { HeavyReads } from './heavy-reads.js';
+import { heavyReadOf, type DeferredGet } from './deferred-get.js';
+import { leaseKeysResponse, leasesResponse } from './lease-responses.js';
+import { runScan, type ScanResponse, type ScanRequest } from './scans.js';
+import { TransactionResponses } from './transaction-responses.js';
+
+export type ReadFrame =
+  GetRequest | ScanRequest | ReadTransactionRequest | RevisionAtRequest | LeasesRequest | LeaseKeysRequest;
+
+type ReadResponse =
+  | ScanResponse
+  | Extract<ResponseFrame, { kind: 'got' | 'transacted' | 'dated' | 'leases' | 'leaseKeys' | 'error' }>;
+
+interface Read {
+  readonly caller: Caller;
+  readonly frame: ReadFrame;
+  readonly deadlineMs: Millis;
+  /** A read that still waits at this time is rejected, so that the client can try another node. */
+  readonly rejectAtMs: Millis;
+  /**
+   * Confirmed by the leader lease rather than a quorum. The lease must still hold when the response is sent.
+   */
+  isByLease: boolean;
+}
+
+/** Reads that share one ReadIndex. */
+interface Round {
+  readonly requestId: number;
+  reads: Read[];
+  readonly startedMs: Millis;
+}
+
+/** A confirmed round whose read index is not applied yet. */
+interface ConfirmedRound {
+  readonly readIndex: LogIndex;
+  readonly round: Round;
+}
+
+export interface ReadsOptions {
+  readonly stateMachine: StateMachine;
+  readonly clock: Clock;
+  readonly timers: NodeTimers;
+  readonly pendingReadsMax: number;
+  readonly sliceMs: Millis;
+  /**
+   * Random, so that a response meant for an earlier process of this node is not mistaken for a current one.
+   */
+  readonly firstRequestId: number;
+  /**
+   * Requests a ReadIndex from the Raft core. `confirm` or `fail` follows. With `mayUseLease`, a leader that
+   * holds its lease may confirm immediately.
+   */
+  requestReadIndex(requestId: number, mayUseLease: boolean): void;
+  /** Whether this node holds the leader lease now. */
+  holdsLease(): boolean;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+/** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
+const smallValueBytes = 16_384;
+const tickValueBytesMax = 1_048_576;
+
+/**
+ * Reads that may wait for a revision this node has not reached. The limit keeps them from using up
+ * `pendingReadsMax`.
+ */
+const revisionWaitersMax = 1_024;
+/** The same limit per caller: a quarter of the node's. */
+const callerRevisionWaitersMax = 256;
+
+/**
+ * A read is rejected after waiting this long for its index (say, during a snapshot transfer) or for the
+ * leader's confirmation (say, when a disk hangs). The wait is also capped at half the request's timeout,
+ * which leaves the other half for a healthier node.
+ */
+const waitMsMax = 3_000;
+/** The same limit for a read that waits only for a revision. A healthy follower lags only briefly. */
+const revisionWaitMsMax = 500;
+
+/** How often the deadlines of waiting reads are checked. */
+const waitCheckMs = 50;
+
+export class Reads {
+  private readonly options: ReadsOptions;
+  private gathered: Read[] = [];
+  /** Reads for which the leader lease is enough. */
+  private gatheredForLease: Read[] = [];
+  private readonly rounds = new AscendingMap<Round>();
+  private lastRequestId: number;
+  /** Confirmed rounds whose read index is not applied yet. */
+  private waitingForIndex: ConfirmedRound[] = [];
+  private waitingForRevision: Read[] = [];
+  private readonly revisionWaitersOf = new Map<Caller, number>();
+  private ready: Read[] = [];
+  private readyPosition = 0;
+  private readonly heavyReads: HeavyReads;
+  readonly transactions: TransactionResponses;
+  /** What remains of `tickValueBytesMax` in this tick. */
+  private tickBudgetBytes = tickValueBytesMax;
+  private pending = 0;
+  private servedByLease = 0;
+  /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
+  private freshAsOfMs = -Infinity;
+  private scheduled = false;
+  private revisionTimer: TimerHandle | undefined;
+  private waitingTimer: TimerHandle | undefined;
+  private halted = false;
+
+  constructor(options: ReadsOptions) {
+    this.options = options;
+    this.lastRequestId = options.firstRequestId;
+    this.heavyReads = new HeavyReads(options);
+    this.transactions = new TransactionResponses({
+      stateMachine: options.stateMachine,
+      clock: options.clock,
+      readNow: (key, revision) => this.readNow(key, revision),
+      addHeavy: (read) => this.heavyReads.add(read),
+      isHalted: () => this.halted,
+    });
+  }
+
+  get pendingReads(): number {
+    return this.pending;
+  }
+
+  /** The number of reads served under the leader lease, without a quorum round. */
+  get leaseReads(): number {
+    return this.servedByLease;
+  }
+
+  submit(caller: Caller, frame: ReadFrame): void {
+    if (this.pending >= this.options.pendingReadsMax) {
+      const message = `this node has more than ${this.options.pendingReadsMax} pending reads; retry or try another node`;
+      caller.respond(failed(frame, 'OVERLOADED', message));
+      return;
+    }
+    this.pending++;
+    const nowMs = this.options.clock.nowMs();
+    const canSkipReadIndex = this.canSkipReadIndex(frame);
+    const rejectAtMs =
+      nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
+    const deadlineMs = nowMs + frame.timeoutMs;
+    const read: Read = { caller, frame, deadlineMs, rejectAtMs, isByLease: false };
+    if (canSkipReadIndex) {
+      this.ready.push(read);
+      this.schedule();
+      return;
+    }
+    this.gather(read, frame.consistency.kind === 'leaderLease' ? this.gatheredForLease : this.gathered);
+  }
+
+  private gather(read: Read, into: Read[]): void {
+    if (this.gathered.length + this.gatheredForLease.length === 0) this.options.wake();
+    into.push(read);
+  }
+
+  /** Starts one ReadIndex round for all reads of this tick that need one. */
+  flush(): void {
+    this.tickBudgetBytes = tickValueBytesMax;
+    this.heavyReads.retryQueued();
+    if (this.halted) return;
+    const forLease = this.gatheredForLease;
+    if (forLease.length > 0) {
+      this.gatheredForLease = [];
+      if (this.options.holdsLease()) this.beginRound(forLease, true);
+      else this.gathered.push(...forLease);
+    }
+    if (this.gathered.length === 0) return;
+    const { gathered } = this;
+    this.gathered = [];
+    this.beginRound(gathered, false);
+  }
+
+  private beginRound(reads: Read[], mayUseLease: boolean): void {
+    const requestId = ++this.lastRequestId;
+    this.rounds.set(requestId, { requestId, reads, startedMs: this.options.clock.nowMs() });
+    this.options.requestReadIndex(requestId, mayUseLease);
+    this.armDeadlineTimer();
+  }
+
+  confirm(confirmed: readonly ConfirmedRead[]): void {
+    for (const { requestId, readIndex, isByLease = false } of confirmed) {
+      const round = this.rounds.get(requestId);
+      if (round === undefined) continue;
+      this.rounds.delete(requestId);
+      if (isByLease) for (const read of round.reads) read.isByLease = true;
+      if (readIndex <= this.options.stateMachine.appliedIndex) this.release(round);
+      else this.waitingForIndex.push({ readIndex, round });
+    }
+    this.armDeadlineTimer();
+    this.schedule();
+  }
+
+  fail(requestIds: readonly number[]): void {
+    for (const requestId of requestIds) {
+      const round = this.rounds.get(requestId);
+      if (round === undefined) continue;
+      this.rounds.delete(requestId);
+      for (const read of round.reads) {
+        this.finish(
+          read,
+          failed(read.frame, 'NOT_LEADER', 'no leader confirmed the read; retry once a leader is elected'),
+        );
+      }
+    }
+  }
+
+  /** Called when the state machine has applied `index`. */
+  reached(index: LogIndex): void {
+    if (this.waitingForIndex.length > 0) {
+      const waiting = this.waitingForIndex;
+      this.waitingForIndex = [];
+      for (const entry of waiting) {
+        if (entry.readIndex <= index) this.release(entry.round);
+        else this.waitingForIndex.push(entry);
+      }
+    }
+    if (this.waitingForRevision.length > 0) {
+      for (const read of this.waitingForRevision) this.ready.push(read);
+      this.waitingForRevision = [];
+      this.revisionWaitersOf.clear();
+    }
+    this.schedule();
+  }
+
+  /** Called when a connection's send buffer has drained. */
+  drained(): void {
+    this.heavyReads.retryQueued();
+  }
+
+  halt(): void {
+    this.halted = true;
+    this.heavyReads.halt();
+    if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
+    if (this.waitingTimer !== undefined) this.options.timers.clear(this.waitingTimer);
+  }
+
+  /** Keeps a timer running to expire reads, as long as any wait for confirmation or for apply. */
+  private armDeadlineTimer(): void {
+    if (this.waitingTimer !== undefined || this.halted) return;
+    if (this.rounds.size === 0 && this.waitingForIndex.length === 0) return;
+    this.waitingTimer = this.options.timers.set(waitCheckMs, () => {
+      this.waitingTimer = undefined;
+      if (this.halted) return;
+      this.rejectUnconfirmed();
+      this.rejectUnapplied();
+      this.armDeadlineTimer();
+    });
+  }
+
+  private rejectUnconfirmed(): void {
+    for (const round of this.rounds.values()) {
+      const isEmpty = this.rejectOverdue(round, () => 'no leader confirmed the read in time');
+      if (isEmpty) this.rounds.delete(round.requestId);
+    }
+  }
+
+  private rejectUnapplied(): void {
+    const { stateMachine } = this.options;
+    this.waitingForIndex = this.waitingForIndex.filter(({ readIndex, round }) => {
+      const reason = (): string =>
+        `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
+      return !this.rejectOverdue(round, reason);
+    });
+  }
+
+  /** Rejects the round's overdue reads. Returns true if that empties the round. */
+  private rejectOverdue(round: Round, reason: () => string): boolean {
+    const nowMs = this.options.clock.nowMs();
+    const late = round.reads.filter(({ rejectAtMs }) => rejectAtMs <= nowMs);
+    if (late.length === 0) return false;
+    round.reads = round.reads.filter(({ rejectAtMs }) => rejectAtMs > nowMs);
+    for (const read of late) {
+      this.finish(read, failed(read.frame, 'UNAVAILABLE', `${reason()}; try another node`));
+    }
+    return round.reads.length === 0;
+  }
+
+  /**
+   * Whether the read can skip ReadIndex: always if `serializable`, and if `bounded` when the local state is
+   * fresh enough.
+   */
+  private canSkipReadIndex(frame: ReadFrame): boolean {
+    switch (frame.consistency.kind) {
+      case 'serializable':
+        return true;
+      case 'bounded':
+        return this.options.clock.nowMs() - this.freshAsOfMs <= frame.consistency.maxStalenessMs;
+      case 'linearizable':
+      case 'leaderLease':
+        return false;
+      default:
+        return assertNever(frame.consistency);
+    }
+  }
+
+  private release(round: Round): void {
+    this.freshAsOfMs = Math.max(this.freshAsOfMs, round.startedMs);
+    for (const read of round.reads) this.ready.push(read);
+  }
+
+  /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
+  private schedule(isLong = false): void {
+    if (this.scheduled || this.halted || this.readyPosition >= this.ready.length) return;
+    this.scheduled = true;
+    const run = (): void => {
+      this.scheduled = false;
+      if (!this.halted) this.slice();
+    };
+    if (isLong) this.options.timers.defer(run);
+    else this.options.timers.atTickEnd(run);
+  }
+
+  private slice(): void {
+    const { clock, sliceMs } = this.options;
+    const startedMs = clock.nowMs();
+    for (let count = 1; this.readyPosition < this.ready.length; count++) {
+      this.execute(this.ready[this.readyPosition++] as Read);
+      // Reading the clock after every short read would cost as much as the reads.
+      if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
+    }
+    if (this.readyPosition >= this.ready.length) {
+      this.ready = [];
+      this.readyPosition = 0;
+    }
+    this.schedule(true);
+  }
+
+  private execute(read: Read): void {
+    const { frame, caller } = read;
+    if (caller.isGone || caller.isCancelled(frame.requestId)) {
+      this.finish(read, failed(frame, 'ABORTED', 'the client cancelled the request'));
+      return;
+    }
+    if (frame.minRevision > this.options.stateMachine.revision) {
+      this.awaitRevision(read);
+      return;
+    }
+    switch (frame.kind) {
+      case 'get':
+        this.executeGet(read, frame);
+        return;
+      case 'readTransaction':
+        this.executeTransaction(read, frame);
+        return;
+      case 'revisionAt':
+        this.finish(read, this.revisionAtResponse(frame));
+        return;
+      case 'leases':
+        this.executeLeases(read, (state, principal) => leasesResponse(state, frame, principal));
+        return;
+      case 'leaseKeys':
+        this.executeLeases(read, (state, principal) => leaseKeysResponse(state, frame, principal));
+        return;
+      case 'range':
+      case 'count':
+      case 'history':
+      case 'changes':
+        this.executeScan(read, frame);
+        return;
+      default:
+        assertNever(frame);
+    }
+  }
+
+  /** Lease queries scan all leases or sort all keys of one, so they are scheduled as heavy reads. */
+  private executeLeases(
+    read: Read,
+    buildResponse: (state: StateMachine, principal: Principal) => ReadResponse | undefined,
+  ): void {
+    const { caller, frame, deadlineMs } = read;
+    this.heavyReads.add({
+      caller,
+      requestId: frame.requestId,
+      deadlineMs,
+      begin: (pace, ended) =>
+        pace((error) => {
+          const { stateMachine } = this.options;
+          if (this.halted) return ended();
+          if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
+          else this.finishOrWait(read, () => buildResponse(stateMachine, caller.principal));
+          ended();
+        }, 0),
+      reject: (error) => this.finish(read, errorResponseFor(frame, error)),
+    });
+  }
+
+  /** If `buildResponse` returns `undefined`, the read is retried after more has been applied. */
+  private finishOrWait(read: Read, buildResponse: () => ReadResponse | undefined): void {
+    let response: ReadResponse | undefined;
+    try {
+      response = buildResponse();
+    } catch (error) {
+      response = errorResponseFor(read.frame, error);
+    }
+    if (response === undefined) this.awaitRevision(read);
+    else this.finish(read, response);
+  }
+
+  private revisionAtResponse(frame: RevisionAtRequest): ReadResponse {
+    const { stateMachine } = this.options;
+    const { requestId, wallTimeMs } = frame;
+    const revision = stateMachine.revisionAt(wallTimeMs);
+    if (revision !== undefined) return { kind: 'dated', requestId, revision };
+    const message = `the revision at ${new Date(wallTimeMs).toISOString()} is unknown: history starts at revision ${stateMachine.compactedRevision}`;
+    return failed(frame, 'COMPACTED', message);
+  }
+
+  /** Reads a key inline if it fits the size limits. Otherwise returns `'heavy'`. */
+  readNow(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
+    const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
+    const record = this.options.stateMachine.getWithin(key, revision, bytesMax);
+    if (record === undefined || record === 'heavy') return record;
+    if (this.tickBudgetBytes === tickValueBytesMax) this.options.wake();
+    this.tickBudgetBytes -= record.value.length;
+    return record;
+  }
+
+  /** Schedules a single-key read for which `readNow` returned `'heavy'`. */
+  readDeferred(request: DeferredGet): void {
+    this.heavyReads.add(heavyReadOf(request, this.options.stateMachine, () => this.halted));
+  }
+
+  private executeGet(read: Read, frame: GetRequest): void {
+    const { caller, deadlineMs } = read;
+    const { requestId, key } = frame;
+    try {
+      const record = this.readNow(key, frame.revision);
+      const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
+      if (record !== 'heavy') {
+        this.finish(read, { kind: 'got', requestId, revision, record });
+        return;
+      }
+      const deliver: DeferredGet['deliver'] = (error, at, later) => {
+        if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
+        else this.finish(read, { kind: 'got', requestId, revision: at, record: later });
+      };
+      this.readDeferred({ caller, requestId, deadlineMs, key, revision: frame.revision, deliver });
+    } catch (error) {
+      this.finish(read, errorResponseFor(frame, error));
+    }
+  }
+
+  private executeTransaction(read: Read, frame: ReadTransactionRequest): void {
+    const { caller, deadlineMs } = read;
+    try {
+      this.transactions.forReadOnly(
+        { caller, requestId: frame.requestId },
+        deadlineMs,
+        frame,
+        (error, response) => {
+          this.finish(
+            read,
+            error === undefined ? (response as ReadResponse) : errorResponseFor(frame, error),
+          );
+        },
+      );
+    } catch (error) {
+      this.finish(read, errorResponseFor(frame, error));
+    }
+  }
+
+  private executeScan(read: Read, frame: ScanRequest): void {
+    this.heavyReads.add({
+      caller: read.caller,
+      requestId: frame.requestId,
+      deadlineMs: read.deadlineMs,
+      begin: (pace, ended) =>
+        runScan(this.options.stateMachine, frame, pace, (error, response) => {
+          if (!this.halted)
+            this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
+          ended();
+        }),
+      reject: (error) => this.finish(read, errorResponseFor(frame, error)),
+    });
+  }
+
+  /** Parks the read until more has been applied. */
+  private awaitRevision(read: Read): void {
+    if (this.options.clock.nowMs() >= read.rejectAtMs) {
+      const { revision } = this.options.stateMachine;
+      this.finish(
+        read,
+        failed(
+          read.frame,
+          'UNAVAILABLE',
+          `this node is at revision ${revision}, but the read needs ${read.frame.minRevision}; try another node`,
+        ),
+      );
+      return;
+    }
+    if (this.waitingForRevision.length >= revisionWaitersMax) {
+      const message = `more than ${revisionWaitersMax} reads are waiting for a revision on this node; try another node`;
+      this.finish(read, failed(read.frame, 'OVERLOADED', message));
+      return;
+    }
+    const { caller } = read;
+    const ofCaller = this.revisionWaitersOf.get(caller) ?? 0;
+    if (ofCaller >= callerRevisionWaitersMax) {
+      this.finish(
+        read,
+        failed(
+          read.frame,
+          'OVERLOADED',
+          `more than ${callerRevisionWaitersMax} reads on this connection are waiting for a revision; send fewer at a time or try another node`,
+        ),
+      );
+      return;
+    }
+    this.revisionWaitersOf.set(caller, ofCaller + 1);
+    this.waitingForRevision.push(read);
+    this.revisionTimer ??= this.options.timers.set(waitCheckMs, () => {
+      this.revisionTimer = undefined;
+      this.reached(this.options.stateMachine.appliedIndex);
+    });
+  }
+
+  private finish(read: Read, response: ReadResponse): void {
+    if (read.isByLease) {
+      // Check the lease again after reading the state: if it still holds, the result is current however long
+      // the read took. Otherwise repeat the read with a quorum round.
+      if (!this.options.holdsLease()) {
+        read.isByLease = false;
+        this.gather(read, this.gathered);
+        return;
+      }
+      this.servedByLease++;
+    }
+    this.pending--;
+    read.caller.respond(response);
+  }
+}
+
+function failed(frame: ReadFrame, code: string, message: string): ReadResponse {
+  return errorResponse(frame.requestId, code, message);
+}
+
+/** Turns a request's error into a response. Bugs and store failures are rethrown and stop the node. */
+function errorResponseFor(frame: ReadFrame, error: unknown): ReadResponse {
+  if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
+  return failed(frame, error.code, error.message);
+}

@@ -1,0 +1,194 @@
+// Schedules incoming client frames in slices. One message can hold tens of thousands of requests, and
+// handling them all at once would block the event loop. Frames beyond a tick's budget are queued and served
+// round-robin by connection. A connection with a long queue is paused, which applies backpressure to the
+// client. Frames of one connection stay in order, and none is handled after it has closed.
+
+import type { Timers } from '../../base/env.js';
+import type { ClientFrame } from '../../wire/clients/requests.js';
+import { openClientMessage } from '../../wire/clients/request-codec.js';
+import type { OpenMessage } from '../../wire/messages.js';
+
+/** Frames handled per tick: one or two milliseconds of work on an idle machine. */
+export const tickFramesMax = 1_024;
+/** Frames handled for one connection before moving on to the next. */
+const shareFrames = 128;
+/** Decoding this many frames costs as much as handling one. */
+const unpackedFrames = 8;
+/** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
+const smallBytesMax = 4_096;
+/**
+ * Large messages that may be decoded but only partly handled. A decoded message takes many times its wire
+ * size.
+ */
+const partialMessagesMax = 16;
+/** A connection with more queued bytes than this is paused. */
+const waitingBytesMax = 16_384;
+
+export interface ScheduledConnection {
+  /** The connection has closed, so its remaining frames are dropped. */
+  readonly isGone: boolean;
+}
+
+export interface RequestSchedulerOptions<Connection extends ScheduledConnection> {
+  readonly timers: Timers;
+  handle(from: Connection, frame: ClientFrame): void;
+  /** A message was malformed or its handler threw. Closes the connection, or stops the node. */
+  failed(from: Connection, error: unknown): void;
+  /** Stops reading from the connection until `resume`. `waitingBytes` is the size of its queue. */
+  pause(from: Connection, waitingBytes: number): void;
+  resume(from: Connection): void;
+}
+
+/** The messages received on one connection and not handled yet. */
+interface Inbox {
+  readonly messages: Uint8Array[];
+  bytes: number;
+  isPaused: boolean;
+  /** The decoded frames of the first message, once it has been started. */
+  frames: OpenMessage<ClientFrame> | undefined;
+  at: number;
+}
+
+export class RequestScheduler<Connection extends ScheduledConnection> {
+  private readonly options: RequestSchedulerOptions<Connection>;
+  /** The remaining frame budget of this tick. */
+  private budget = tickFramesMax;
+  /** In round-robin order. */
+  private readonly inboxes = new Map<Connection, Inbox>();
+  private partialCount = 0;
+  private isSliceDue = false;
+  /** Whether the next slice serves small messages before large ones. */
+  private isSmallNext = true;
+
+  constructor(options: RequestSchedulerOptions<Connection>) {
+    this.options = options;
+  }
+
+  receive(from: Connection, message: Uint8Array): void {
+    const isFirst = this.inboxes.size === 0 || !this.inboxes.has(from);
+    if (isFirst && this.budget > 0 && message.length <= smallBytesMax) this.handleWhole(from, message);
+    else this.enqueue(from, message);
+  }
+
+  /** Resets the frame budget. Called when the tick's responses are flushed. */
+  tickEnded(): void {
+    this.budget = tickFramesMax;
+  }
+
+  /** Drops the queue of a closed connection. */
+  forget(from: Connection): void {
+    const inbox = this.inboxes.get(from);
+    if (inbox === undefined) return;
+    this.inboxes.delete(from);
+    if (inbox.frames !== undefined) this.partialCount--;
+  }
+
+  private handleWhole(from: Connection, message: Uint8Array): void {
+    try {
+      const frames = openClientMessage(message);
+      for (let at = 0; at < frames.length && !from.isGone; at++) {
+        this.options.handle(from, frames.frameAt(at));
+      }
+      this.budget -= frames.length;
+    } catch (error) {
+      this.options.failed(from, error);
+    }
+  }
+
+  private enqueue(from: Connection, message: Uint8Array): void {
+    let inbox = this.inboxes.get(from);
+    if (inbox === undefined) {
+      inbox = { messages: [], bytes: 0, isPaused: false, frames: undefined, at: 0 };
+      this.inboxes.set(from, inbox);
+    }
+    inbox.messages.push(message);
+    inbox.bytes += message.length;
+    // Start on a large message at once if nothing is queued before it. Most finish within the budget.
+    if (inbox.messages.length === 1 && this.budget > 0) this.drainInbox(from, inbox, 0);
+    if (!this.inboxes.has(from)) return;
+    this.scheduleSlice();
+    if (inbox.bytes <= waitingBytesMax) return;
+    inbox.isPaused = true;
+    this.options.pause(from, inbox.bytes);
+  }
+
+  private scheduleSlice(): void {
+    if (this.isSliceDue || this.inboxes.size === 0) return;
+    this.isSliceDue = true;
+    this.options.timers.defer(() => {
+      this.isSliceDue = false;
+      this.budget = tickFramesMax;
+      this.slice();
+      this.scheduleSlice();
+    });
+  }
+
+  /**
+   * Serves small and large messages in separate rounds, so small ones do not wait for large ones. The kind
+   * that goes first alternates, because an endless flow of either could use up the whole budget.
+   */
+  private slice(): void {
+    const isSmallFirst = this.isSmallNext;
+    this.isSmallNext = !isSmallFirst;
+    let before: number;
+    do {
+      before = this.budget;
+      this.serveRound(isSmallFirst);
+      this.serveRound(!isSmallFirst);
+    } while (this.budget < before);
+  }
+
+  /** Gives one share of the budget to each connection whose next message is of the given size class. */
+  private serveRound(isSmall: boolean): void {
+    for (const [from, inbox] of [...this.inboxes]) {
+      if (this.budget <= 0) return;
+      if ((inbox.messages[0]?.length ?? 0) <= smallBytesMax !== isSmall) continue;
+      this.drainInbox(from, inbox, Math.max(0, this.budget - shareFrames));
+      // Move this connection to the end of the round-robin order.
+      if (this.inboxes.delete(from)) this.inboxes.set(from, inbox);
+    }
+  }
+
+  /** Handles a connection's queued frames until the budget falls to `budgetFloor`. */
+  private drainInbox(from: Connection, inbox: Inbox, budgetFloor: number): void {
+    try {
+      while (this.budget > budgetFloor && !from.isGone) {
+        const message = inbox.messages[0];
+        if (message === undefined) return this.finish(from, inbox);
+        if (message.length <= smallBytesMax) this.handleWhole(from, message);
+        else if (!this.handleSome(from, inbox, message, budgetFloor)) return;
+        inbox.messages.shift();
+        inbox.bytes -= message.length;
+      }
+    } catch (error) {
+      this.options.failed(from, error);
+    }
+  }
+
+  /** Returns whether the message was handled completely. */
+  private handleSome(from: Connection, inbox: Inbox, message: Uint8Array, budgetFloor: number): boolean {
+    if (inbox.frames === undefined) {
+      if (this.partialCount >= partialMessagesMax) return false;
+      inbox.frames = openClientMessage(message);
+      inbox.at = 0;
+      this.partialCount++;
+      this.budget -= Math.floor(inbox.frames.length / unpackedFrames);
+    }
+    const { frames } = inbox;
+    while (inbox.at < frames.length) {
+      if (this.budget <= budgetFloor || from.isGone) return false;
+      this.budget--;
+      this.options.handle(from, frames.frameAt(inbox.at++));
+    }
+    // The last frame may have closed the connection, in which case `forget` has already cleaned up.
+    if (from.isGone) return false;
+    inbox.frames = undefined;
+    this.partialCount--;
+    return true;
+  }
+
+  private finish(from: Connection, inbox: Inbox): void {
+    this.inboxes.delete(from);
+    if (inbox.isPaused) this.options.resume(from);
+  }
+}

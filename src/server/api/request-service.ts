@@ -1,0 +1,129 @@
+// Serves requests on one replica: wires together validation, proposals, reads, status requests and format
+// upgrades, and proposes the gathered writes at the end of each event-loop tick.
+
+import { KvorumError } from '../../base/errors.js';
+import type { ClientCommand, CommandResult } from '../../kv/commands.js';
+import type { LogIndex, Term } from '../../raft/types.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
+import type { ReplicaHandle } from '../replica/services.js';
+import type { Caller } from './caller.js';
+import { FormatUpgrade } from './format-upgrade.js';
+import { checkCommandLevel, checkPrincipalLevel } from './level-check.js';
+import { Proposals } from './proposals.js';
+import { Reads } from './reads.js';
+import { Requests, type RequestsOptions } from './requests.js';
+import { SessionLimiter } from './session-limiter.js';
+import { StatusRequests } from './status-requests.js';
+
+export interface RequestServiceOptions extends Pick<RequestsOptions, 'members'> {
+  health(): NodeHealth;
+}
+
+export class RequestService {
+  readonly requests: Requests;
+  readonly proposals: Proposals;
+  readonly reads: Reads;
+  private readonly replica: ReplicaHandle;
+  private readonly statuses: StatusRequests;
+  private readonly formatUpgrade: FormatUpgrade;
+
+  constructor(replica: ReplicaHandle, { members, health }: RequestServiceOptions) {
+    this.replica = replica;
+    const { context } = replica;
+    const { env, config, software, stateMachine, status, wake } = context;
+    const { clock, timers } = env;
+    this.proposals = new Proposals(config.limits, software.commandLevels.principal);
+    this.reads = new Reads({
+      stateMachine,
+      clock,
+      timers,
+      pendingReadsMax: config.limits.pendingReadsMax,
+      sliceMs: config.sliceMs,
+      firstRequestId: replica.firstReadId,
+      requestReadIndex: (requestId, mayUseLease) =>
+        context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
+      holdsLease: replica.holdsLease,
+      wake,
+    });
+    this.statuses = new StatusRequests({ status, health, wake });
+    this.formatUpgrade = new FormatUpgrade(context, replica.clusterClock);
+    this.requests = new Requests({
+      proposals: this.proposals,
+      reads: this.reads,
+      checkWrite: (command, caller) => this.checkWrite(command, caller),
+      clock,
+      statuses: this.statuses,
+      sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
+      slotOf: (sessionId) => stateMachine.slotOf(sessionId),
+      raiseFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
+      members,
+      corrupted: context.fail,
+      wake,
+    });
+  }
+
+  /**
+   * Called at the end of a tick: proposes the queued writes and starts one ReadIndex round for the queued
+   * reads.
+   */
+  flush(): void {
+    // Group commit: writes that arrive while the log syncs become the next entry, which costs one sync, one
+    // message per peer and one acknowledgement however many writes it holds. Keeping to one bounded WAL write
+    // at a time also stops a busy disk from looking hung.
+    if (this.proposals.hasQueued && !this.replica.isLogBusy()) this.propose();
+    this.reads.flush();
+    this.statuses.flush();
+  }
+
+  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.proposals.applied(index, term, results, (write, result) =>
+      this.requests.respondToWrite(write, result),
+    );
+    this.formatUpgrade.applied(index, term);
+  }
+
+  logIdle(): void {
+    if (this.proposals.hasQueued) this.replica.context.wake();
+  }
+
+  leadershipEnded(): void {
+    this.formatUpgrade.leadershipEnded();
+  }
+
+  /** Fails all pending writes. Only the next leader will know their outcome. */
+  dropWrites(): void {
+    this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));
+  }
+
+  private propose(): void {
+    const { formatLevel, loop } = this.replica.context;
+    const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.stamp());
+    const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
+    const result = loop.step({ kind: 'propose', proposals })?.proposal;
+    if (result?.accepted === true) {
+      this.proposals.appended(batches, result.term, result.firstIndex);
+      return;
+    }
+    const error =
+      result?.reason === 'tooMuch'
+        ? new KvorumError(
+            'OVERLOADED',
+            'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time',
+          )
+        : this.replica.notLeader();
+    this.proposals.drop(batches, (write) => this.requests.failRejected(write, error));
+  }
+
+  private checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {
+    if (!this.replica.acceptsWrites()) return this.replica.notLeader();
+    const { stateMachine, software, formatLevel, raft } = this.replica.context;
+    // Once a leader has applied an entry of its own term, it has applied everything committed in earlier
+    // terms.
+    const isNewest = stateMachine.appliedTerm === raft.currentTerm;
+    return (
+      checkCommandLevel(command, formatLevel, isNewest, software) ??
+      checkPrincipalLevel(caller, formatLevel, isNewest, software) ??
+      this.replica.freeSpace.checkWrite(command)
+    );
+  }
+}

@@ -1,0 +1,441 @@
+// Validates the requests that the dispatcher passes to a replica, and builds the responses to writes.
+// Writes go to the log, reads to `reads`; every request is answered
+// exactly once.
+
+import { assertNever } from '../../base/assert.js';
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { Clock } from '../../base/env.js';
+import {
+  isBySlot,
+  kvLimits,
+  type ClientCommand,
+  type ClientOperation,
+  type CommandResult,
+  type CachedResult,
+  type KeyRecord,
+  type LeaseId,
+  type Revision,
+  type SessionId,
+  type SessionSlot,
+  type TransactionOperation,
+} from '../../kv/commands.js';
+import { newestFeatureOf } from '../../kv/format-level.js';
+import type { Heavy } from '../../kv/state-machine.js';
+import { soleKeyOf } from '../../kv/operations/index.js';
+import { stepsOn } from '../../kv/operations/transactions/walk.js';
+import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
+import { decodeClientCommand } from '../../wire/commands/command-codec.js';
+import type { ErrorResponse, WriteResponse } from '../../wire/clients/responses.js';
+import type {
+  ChangeMemberRequest,
+  JoinRequest,
+  MembersRequest,
+  RaiseFormatRequest,
+  WriteRequest,
+} from '../../wire/clients/requests.js';
+import { errorResponse, isStorageFailure, type ResponseFrame, type Caller } from './caller.js';
+import type { RequestFrame } from './dispatcher.js';
+import type { PendingWrite, Proposals } from './proposals.js';
+import { unsupported } from './level-check.js';
+import type { DeferredGet } from './deferred-get.js';
+import type { Reads } from './reads.js';
+import type { SessionLimiter } from './session-limiter.js';
+import type { StatusRequests } from './status-requests.js';
+
+export interface RequestsOptions {
+  readonly proposals: Proposals;
+  readonly reads: Reads;
+  readonly clock: Clock;
+  readonly statuses: StatusRequests;
+  readonly sessionLimiter: SessionLimiter;
+  /** The error that prevents this write now, or `undefined`. */
+  checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
+  /** The session's slot as of the last applied entry, or `undefined` if it has none. */
+  slotOf(sessionId: SessionId): SessionSlot | undefined;
+  /** Responds once the format level is upgraded, or with an error. */
+  raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
+  /** Responds with the member list, or once the membership change is done. */
+  members(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
+  /** Stops the node because its store is corrupt. */
+  corrupted(error: Error): void;
+  /** Requests that the queued writes be proposed at the end of this tick. */
+  wake(): void;
+}
+
+/**
+ * Format upgrade requests accepted per second. An operator needs only one, and each rejection writes a log
+ * line.
+ */
+const upgradesPerSecondMax = 4;
+
+/** How long a conflict response with a large value may wait in the heavy-read queue. */
+const conflictWaitMsMax = 5_000;
+
+export class Requests {
+  private readonly options: RequestsOptions;
+  /** Writes refused for lack of capacity, by error code. */
+  readonly refusedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
+  private upgradeCount = 0;
+  private upgradeWindowStartMs = -Infinity;
+
+  constructor(options: RequestsOptions) {
+    this.options = options;
+  }
+
+  receive(caller: Caller, frame: RequestFrame): void {
+    switch (frame.kind) {
+      case 'write':
+        this.receiveWrite(caller, frame);
+        return;
+      case 'status':
+        this.options.statuses.submit(caller, frame.requestId);
+        return;
+      case 'raiseFormat':
+        this.receiveUpgrade(caller, frame);
+        return;
+      case 'members':
+      case 'changeMember':
+      case 'join':
+        this.options.members(caller, frame);
+        return;
+      case 'get':
+      case 'range':
+      case 'count':
+      case 'readTransaction':
+      case 'history':
+      case 'changes':
+      case 'revisionAt':
+      case 'leases':
+      case 'leaseKeys':
+        this.options.reads.submit(caller, frame);
+        return;
+      default:
+        assertNever(frame);
+    }
+  }
+
+  /**
+   * Responds to a write whose entry was applied, or was overwritten if `result` is `undefined`. Runs during
+   * apply, so a failure to build the response must not throw.
+   */
+  respondToWrite(write: PendingWrite, result: CommandResult | undefined): void {
+    const response = this.responseTo(write, result);
+    if (response !== undefined) write.caller.respond(response);
+  }
+
+  /**
+   * Fails a write after leadership was lost. `sent` means that it is in the log and may still take effect.
+   */
+  failLostLeadership(write: PendingWrite, sent: boolean): void {
+    const { caller, requestId } = write;
+    const message = 'this node lost leadership before the write was committed; retry on the new leader';
+    const outcome = sent ? 'unknown' : 'none';
+    caller.respond(errorResponse(requestId, 'NOT_LEADER', message, outcome));
+  }
+
+  /** Fails a write that the Raft core rejected. Nothing was appended. */
+  failRejected(write: PendingWrite, error: KvorumError): void {
+    this.reject(write.caller, write.requestId, error);
+  }
+
+  private reject(caller: Caller, requestId: number, error: KvorumError): void {
+    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.refusedWrites[error.code]++;
+    caller.respond(errorToResponse(requestId, error));
+  }
+
+  private receiveUpgrade(caller: Caller, frame: RaiseFormatRequest): void {
+    const nowMs = this.options.clock.nowMs();
+    if (nowMs - this.upgradeWindowStartMs >= 1_000) {
+      this.upgradeWindowStartMs = nowMs;
+      this.upgradeCount = 0;
+    }
+    if (this.upgradeCount >= upgradesPerSecondMax) {
+      caller.respond(
+        errorResponse(
+          frame.requestId,
+          'OVERLOADED',
+          `more than ${upgradesPerSecondMax} format upgrade requests in one second; retry later`,
+        ),
+      );
+      return;
+    }
+    this.upgradeCount++;
+    this.options.raiseFormat(caller, frame);
+  }
+
+  private receiveWrite(caller: Caller, frame: WriteRequest): void {
+    try {
+      const command = decodeClientCommand(frame.command);
+      checkNoDuplicateWrites(command.operation);
+      const rejection = this.options.checkWrite(command, caller);
+      if (rejection !== undefined) throw rejection;
+      const { session } = command;
+      if (session.sequence === 1 && !isBySlot(session))
+        this.options.sessionLimiter.claim(caller, session.sessionId);
+      const first = !this.options.proposals.hasQueued;
+      if (
+        !this.options.proposals.add({ caller, requestId: frame.requestId, bytes: frame.command, command })
+      ) {
+        throw new KvorumError(
+          'OVERLOADED',
+          'this node has reached its limit of pending writes; send fewer at a time',
+        );
+      }
+      if (first) this.options.wake();
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      this.reject(caller, frame.requestId, error);
+    }
+  }
+
+  /** Returns `undefined` if the response needs a heavy read and will be sent later. */
+  private responseTo(write: PendingWrite, result: CommandResult | undefined): ResponseFrame | undefined {
+    const { requestId } = write;
+    if (result === undefined) {
+      return errorResponse(
+        requestId,
+        'NOT_LEADER',
+        'the write was not applied because the leader changed; retry',
+      );
+    }
+    try {
+      return this.withSlot(write, this.responseForResult(write, result));
+    } catch (error) {
+      return this.responseFailure(requestId, error);
+    }
+  }
+
+  /**
+   * Adds the session's slot to the response if the client identified its session by id. Only an applied write
+   * proves that the caller may use the session, so errors and deferred responses leave this to a later write.
+   */
+  private withSlot(
+    { caller, command }: PendingWrite,
+    response: ResponseFrame | undefined,
+  ): ResponseFrame | undefined {
+    const { session } = command;
+    if (isBySlot(session) || !caller.knowsSlots) return response;
+    if (response?.kind !== 'written' && response?.kind !== 'transacted') return response;
+    const sessionSlot = this.options.slotOf(session.sessionId);
+    return sessionSlot === undefined ? response : { ...response, sessionSlot };
+  }
+
+  private responseFailure(requestId: number, error: unknown): ErrorResponse {
+    if (KvorumError.is(error) && isStorageFailure(error)) this.options.corrupted(error);
+    const reason = error instanceof Error ? error.message : String(error);
+    const message = `the write was committed, but its response cannot be built: ${reason}`;
+    return errorResponse(requestId, KvorumError.is(error) ? error.code : 'INTERNAL', message, 'unknown');
+  }
+
+  /**
+   * Builds the response to a failed condition. It carries the key as of `revision`, when the condition was
+   * evaluated, so every retry gets the same response. A large value is fetched as a heavy read.
+   */
+  private conflictResponse(write: PendingWrite, result: CommandResult): WriteResponse | undefined {
+    const { caller, requestId, command } = write;
+    const { revision, count } = result;
+    const key = soleKeyOf(command.operation);
+    // The store was empty at revision 0, and a read at 0 would mean the latest revision.
+    const isAbsent = key === undefined || revision === 0;
+    const current = isAbsent ? undefined : this.currentAt(key, revision);
+    const code = 'CONFLICT' as const;
+    if (current !== 'heavy') return { kind: 'written', requestId, code, revision, count, current };
+    const deliver: DeferredGet['deliver'] = (error, _at, record) => {
+      if (error === undefined) {
+        caller.respond({ kind: 'written', requestId, code, revision, count, current: record });
+      } else if (KvorumError.is(error) && !isStorageFailure(error)) {
+        // The write was not executed and never will be. A retry gets the conflict response.
+        caller.respond(
+          errorResponse(
+            requestId,
+            'OVERLOADED',
+            `the write conflicted, and the current value could not be returned: ${error.message}`,
+          ),
+        );
+      } else {
+        caller.respond(this.responseFailure(requestId, error));
+      }
+    };
+    const deadlineMs = this.options.clock.nowMs() + conflictWaitMsMax;
+    this.options.reads.readDeferred({ caller, requestId, deadlineMs, key: key ?? '', revision, deliver });
+    return undefined;
+  }
+
+  /** Returns `undefined` if the revision has been compacted. */
+  private currentAt(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
+    try {
+      return this.options.reads.readNow(key, revision);
+    } catch (error) {
+      if (KvorumError.is(error, 'COMPACTED')) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Returns `undefined` if the step results are too large to read inline. The response is then sent later.
+   */
+  private transactionResponse(
+    { caller, requestId, command }: PendingWrite,
+    result: CommandResult,
+  ): ResponseFrame | undefined {
+    let isReturned = false;
+    let now: ResponseFrame | undefined;
+    const operation = command.operation as TransactionOperation;
+    const outcome = result as CachedResult;
+    this.options.reads.transactions.forOutcome(
+      { caller, requestId },
+      operation,
+      outcome,
+      (error, response) => {
+        let given = response;
+        if (error !== undefined) {
+          // The transaction was applied. A retry with the same session header gets its response.
+          const message = `the transaction was applied, but its results could not be returned: ${error.message}`;
+          const canWait = KvorumError.is(error) && !isStorageFailure(error);
+          given = canWait
+            ? errorResponse(requestId, 'OVERLOADED', message, 'unknown')
+            : this.responseFailure(requestId, error);
+        }
+        if (isReturned && given !== undefined) caller.respond(given);
+        else now = given;
+      },
+    );
+    isReturned = true;
+    return now;
+  }
+
+  private responseForResult(write: PendingWrite, result: CommandResult): ResponseFrame | undefined {
+    const { requestId, command } = write;
+    const { code, revision, count } = result;
+    switch (code) {
+      case 'OK':
+        if (command.operation.kind === 'transaction') return this.transactionResponse(write, result);
+        return { kind: 'written', requestId, code, revision, count, current: undefined };
+      case 'CONFLICT':
+        if (command.operation.kind === 'compact') {
+          return errorResponse(
+            requestId,
+            'FUTURE_REVISION',
+            `revision ${command.operation.revision} is above the latest revision, ${revision}; nothing was compacted`,
+          );
+        }
+        return this.conflictResponse(write, result);
+      case 'TOO_LARGE':
+        return errorResponse(requestId, code, tooLargeMessage(command, count));
+      case 'INVALID_ARGUMENT':
+        return errorResponse(requestId, code, invalidStepMessage(command.operation, result));
+      case 'LEASE_NOT_FOUND':
+      case 'LEASE_LIMIT':
+        return errorResponse(requestId, code, leaseErrorMessage(command.operation, code, result));
+      case 'GUARD_FAILED':
+        return errorResponse(requestId, code, guardFailedMessage(command));
+      case 'DENIED':
+        return denied(requestId, command.operation, result);
+      case 'SESSION_LIMIT': {
+        const message = `session limit reached (${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes per cluster, ${kvLimits.sessionWindow} open writes per session); reuse one client for many calls, and close unused clients`;
+        return errorResponse(requestId, code, message);
+      }
+      case 'SESSION_EXPIRED':
+        return errorResponse(
+          requestId,
+          code,
+          'the session is unknown or has expired; this attempt of the write was not executed',
+        );
+      case 'STALE':
+        return errorResponse(requestId, code, 'the client has already acknowledged this write');
+      case 'UNSUPPORTED':
+        return errorResponse(requestId, code, unsupported(newestFeatureOf(command)).message);
+      default:
+        return assertNever(code);
+    }
+  }
+}
+
+/** Rejects a well-formed transaction that puts a key and writes it again. */
+function checkNoDuplicateWrites(operation: ClientOperation): void {
+  if (operation.kind !== 'transaction') return;
+  const key = findDuplicateWrite(operation);
+  if (key === undefined) return;
+  const name = JSON.stringify(key.slice(0, 100));
+  const message = `the transaction puts the key ${name} and writes it a second time; write each key once`;
+  throw new KvorumError('INVALID_ARGUMENT', message);
+}
+
+function tooLargeMessage({ operation }: ClientCommand, count: number): string {
+  const { commandKeysMax, commandBytesMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
+  if (operation.kind !== 'transaction') {
+    return `the command touches ${count} keys or more; the limit is ${commandKeysMax} keys and ${commandBytesMax} bytes of keys; delete in smaller ranges`;
+  }
+  return `the transaction touches ${count} keys or more; the limits are ${commandKeysMax} keys, ${commandBytesMax} bytes of keys, ${transactionKeyUsesMax} key accesses, and ${commandKeysMax} entries and ${transactionReadBytesMax} bytes read; split it into smaller transactions`;
+}
+
+/** The lease that caused the operation to be rejected. */
+function leaseOf(operation: ClientOperation, { count, path = '' }: CommandResult): LeaseId {
+  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : operation;
+  return step !== undefined && 'leaseId' in step ? (step.leaseId ?? 0) : 0;
+}
+
+/**
+ * Builds the error for a session or lease that belongs to another principal. For a session the outcome is
+ * `unknown`, because only its owner may learn what happened to earlier attempts.
+ */
+function denied(requestId: number, operation: ClientOperation, result: CommandResult): ErrorResponse {
+  const isPlanned = result.path !== undefined;
+  const usesLease =
+    operation.kind === 'revokeLease' || (operation.kind === 'put' && operation.leaseId !== undefined);
+  if (!isPlanned && !usesLease) {
+    return errorResponse(
+      requestId,
+      'DENIED',
+      'the session belongs to another client identity; this attempt of the write was not executed',
+      'unknown',
+    );
+  }
+  const what = `lease ${leaseOf(operation, result)}${isPlanned ? '' : ', or the session,'}`;
+  return errorResponse(
+    requestId,
+    'DENIED',
+    `${what} belongs to another client identity; nothing was changed`,
+  );
+}
+
+/** The error message for `LEASE_NOT_FOUND` or `LEASE_LIMIT`. */
+function leaseErrorMessage(
+  operation: ClientOperation,
+  code: 'LEASE_NOT_FOUND' | 'LEASE_LIMIT',
+  result: CommandResult,
+): string {
+  const id = leaseOf(operation, result);
+  if (code === 'LEASE_NOT_FOUND') {
+    return `lease ${id} not found (expired, revoked or never granted); nothing was changed`;
+  }
+  const { leasesMax, leaseTableBytesMax, leaseKeysMax, leaseKeyBytesMax } = kvLimits;
+  if (operation.kind === 'grantLease') {
+    return `the cluster has reached its limit of ${leasesMax} leases or ${leaseTableBytesMax} bytes of leases and their keys; use one lease for many keys`;
+  }
+  return `lease ${id} has reached its limit of ${leaseKeysMax} keys or ${leaseKeyBytesMax} bytes of keys, or the cluster its limit of ${leaseTableBytesMax} bytes of leases and their keys; nothing was changed`;
+}
+
+function guardFailedMessage({ guard }: ClientCommand): string {
+  const name = JSON.stringify(guard?.key.slice(0, 100));
+  return `the lock that guards the write is lost: the key ${name} created at revision ${guard?.createRevision} no longer exists; nothing was changed`;
+}
+
+/** The error message for a transaction step that cannot be executed. */
+function invalidStepMessage(operation: ClientOperation, { count, path = '' }: CommandResult): string {
+  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : undefined;
+  if (step?.kind === 'mutate') {
+    const name = JSON.stringify(step.key.slice(0, 100));
+    const rule =
+      step.how === 'append'
+        ? `its value would exceed ${kvLimits.valueBytesMax} bytes`
+        : 'its value and the result must be integers of up to 18 digits';
+    return `cannot apply ${step.how} to the key ${name}: ${rule}; nothing was changed`;
+  }
+  return 'the generated sequential key already exists because it was written directly; nothing was changed';
+}
+
+function errorToResponse(requestId: number, { code, message, outcome }: KvorumError): ErrorResponse {
+  return errorResponse(requestId, code, message, outcome);
+}

@@ -1,0 +1,66 @@
+// Executes the reads that cover several keys or versions (range, count, history, changes) and builds their
+// responses. Each runs as a heavy read.
+
+import { assertNever } from '../../base/assert.js';
+import type { Pace, StateMachine } from '../../kv/state-machine.js';
+import type { ChangesResponse, CountResponse, RangeResponse } from '../../wire/clients/responses.js';
+import type {
+  ChangesRequest,
+  CountRequest,
+  KeyHistoryRequest,
+  RangeRequest,
+} from '../../wire/clients/requests.js';
+import { wireLimits } from '../../wire/limits.js';
+
+export type ScanRequest = RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest;
+export type ScanResponse = RangeResponse | CountResponse | ChangesResponse;
+
+/** `done` is never called before this returns. */
+export function runScan(
+  stateMachine: StateMachine,
+  frame: ScanRequest,
+  pace: Pace,
+  done: (error: Error | undefined, response: ScanResponse) => void,
+): void {
+  const { requestId, revision } = frame;
+  const { pageRecordsMax, pageBytesMax } = wireLimits;
+  switch (frame.kind) {
+    case 'count': {
+      const { start, end } = frame;
+      const deliver = (error: Error | undefined, found: { revision: number; count: number }): void =>
+        done(error, { kind: 'counted', requestId, revision: found.revision, count: found.count });
+      stateMachine.count({ start, end, revision }, deliver, pace);
+      return;
+    }
+    case 'range': {
+      const { start, end, limit, reverse, keysOnly } = frame;
+      stateMachine.range(
+        { start, end, revision, limit, reverse, keysOnly, pageRecordsMax, pageBytesMax },
+        (error, page) => done(error, { kind: 'page', requestId, ...page }),
+        pace,
+      );
+      return;
+    }
+    case 'history': {
+      const { key, limit } = frame;
+      stateMachine.keyHistory(
+        { key, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
+        (error, page) => done(error, { kind: 'changed', requestId, ...page }),
+        pace,
+      );
+      return;
+    }
+    case 'changes': {
+      const { start, end, limit, afterRevision, afterSub } = frame;
+      const after = { revision: afterRevision, sub: afterSub };
+      stateMachine.changes(
+        { start, end, after, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
+        (error, page) => done(error, { kind: 'changed', requestId, ...page }),
+        pace,
+      );
+      return;
+    }
+    default:
+      assertNever(frame);
+  }
+}

@@ -1,0 +1,63 @@
+// Limits how many sessions one connection or address may open per session TTL. The cluster's session table is
+// bounded, so a client that filled it would block all other writers. The leader does the counting. Only a
+// write with sequence number 1 opens a session.
+
+import type { Clock } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { kvLimits, type SessionId } from '../../kv/commands.js';
+import type { Caller } from './caller.js';
+
+/** A client normally opens one session, and another only when that one expires or gets stuck. */
+export const connectionSessionsMax = 16;
+
+export interface SessionLimiterOptions {
+  readonly clock: Clock;
+  /** The percentage of the cluster's session limit that one address may open per session TTL. */
+  readonly addressPercent: number;
+}
+
+export class SessionLimiter {
+  private readonly clock: Clock;
+  private readonly addressMax: number;
+  /** The start of the counting window, which lasts one session TTL. */
+  private sinceMs = -Infinity;
+  private ofConnection = new WeakMap<Caller, Set<SessionId>>();
+  private readonly ofAddress = new Map<string, number>();
+
+  constructor({ clock, addressPercent }: SessionLimiterOptions) {
+    this.clock = clock;
+    this.addressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressPercent) / 100));
+  }
+
+  /**
+   * Counts the session, unless this is a retry on the same connection. Throws `OVERLOADED`, without counting,
+   * if a limit is reached.
+   */
+  claim(caller: Caller, sessionId: SessionId): void {
+    const nowMs = this.clock.nowMs();
+    if (nowMs - this.sinceMs >= kvLimits.sessionLifeMs) {
+      this.sinceMs = nowMs;
+      this.ofConnection = new WeakMap();
+      this.ofAddress.clear();
+    }
+    const { address } = caller;
+    const own = this.ofConnection.get(caller) ?? new Set();
+    if (own.has(sessionId)) return;
+    const seconds = kvLimits.sessionLifeMs / 1_000;
+    if (own.size >= connectionSessionsMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `this connection has opened ${connectionSessionsMax} sessions within ${seconds} s; reuse one session for all writes`,
+      );
+    }
+    const ofAddress = this.ofAddress.get(address) ?? 0;
+    if (address !== '' && ofAddress >= this.addressMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${address} has opened ${this.addressMax} sessions within ${seconds} s; use one client for many calls, or raise limits.addressClientsPercent`,
+      );
+    }
+    this.ofConnection.set(caller, own.add(sessionId));
+    if (address !== '') this.ofAddress.set(address, ofAddress + 1);
+  }
+}

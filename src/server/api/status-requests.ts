@@ -1,0 +1,73 @@
+// Serves status requests. They are cheap to send and costly to serve, so the status is computed once per tick
+// and each tick sends a bounded number of responses. One caller's requests never delay other work.
+
+import type { NodeHealth, NodeStatus } from '../../wire/clients/status.js';
+import { errorResponse, type Caller } from './caller.js';
+
+/** Pending status requests per caller. */
+const callerStatusesMax = 16;
+
+/** Responses per tick. Encoding one takes tens of microseconds. */
+const tickStatusesMax = 32;
+
+interface PendingStatus {
+  readonly caller: Caller;
+  readonly requestId: number;
+}
+
+export interface StatusRequestsOptions {
+  status(): NodeStatus;
+  health(): NodeHealth;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+export class StatusRequests {
+  private readonly options: StatusRequestsOptions;
+  private waiting: PendingStatus[] = [];
+  private readonly countOf = new Map<Caller, number>();
+
+  constructor(options: StatusRequestsOptions) {
+    this.options = options;
+  }
+
+  submit(caller: Caller, requestId: number): void {
+    const count = this.countOf.get(caller) ?? 0;
+    if (count >= callerStatusesMax) {
+      caller.respond(
+        errorResponse(
+          requestId,
+          'OVERLOADED',
+          `this connection has ${callerStatusesMax} pending status requests; retry when they have completed`,
+        ),
+      );
+      return;
+    }
+    this.countOf.set(caller, count + 1);
+    if (this.waiting.length === 0) this.options.wake();
+    this.waiting.push({ caller, requestId });
+  }
+
+  /** Called at the end of a tick. */
+  flush(): void {
+    if (this.waiting.length === 0) return;
+    let status: NodeStatus | undefined;
+    let health: NodeHealth | undefined;
+    let sent = 0;
+    let taken = 0;
+    while (taken < this.waiting.length && sent < tickStatusesMax) {
+      const { caller, requestId } = this.waiting[taken++] as PendingStatus;
+      const count = this.countOf.get(caller) ?? 0;
+      if (count > 1) this.countOf.set(caller, count - 1);
+      else this.countOf.delete(caller);
+      if (caller.isGone) continue;
+      status ??= this.options.status();
+      // An older client would close its connection over a longer response.
+      const later = caller.knowsHealth === true ? { health: (health ??= this.options.health()) } : {};
+      caller.respond({ kind: 'status', requestId, status, ...later });
+      sent++;
+    }
+    this.waiting = this.waiting.slice(taken);
+    if (this.waiting.length > 0) this.options.wake();
+  }
+}

@@ -1,0 +1,411 @@
+// Server-to-client streams with credit-based flow control. A source is polled for its next frame only while
+// the reader has credit and its send buffer has space. A slow reader therefore accumulates nothing, is never
+// disconnected, and does not delay others. Readers are served round-robin, as are the streams of one reader.
+// No frame is sent twice, out of order, or after the stream's end.
+
+import type { Clock, Millis, Report } from '../../base/env.js';
+import { KvorumError, type ErrorCode } from '../../base/errors.js';
+import { wireLimits } from '../../wire/limits.js';
+import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/requests.js';
+import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
+import type { NodeEvent } from '../events.js';
+import { isStorageFailure, type Caller } from './caller.js';
+
+/** A caller that reads streams. */
+export interface StreamCaller extends Caller {
+  /** Delivers frames in order. Never throws. */
+  sendFrames(frames: readonly (StreamData | StreamEnd)[]): void;
+}
+
+/** Produces the frames of one stream. */
+export interface StreamSource {
+  /**
+   * Returns the next payload: 1 to `wireLimits.streamPayloadBytesMax` bytes that are never modified
+   * afterwards. Returns `undefined` if there is none, and calls `wake` when there is. Must finish within one
+   * time slice. Throwing a `KvorumError` ends the stream with its code.
+   */
+  next(): Uint8Array | undefined;
+  /** Called once when the stream is over. No call follows it. */
+  close(): void;
+}
+
+/**
+ * A source's handle on its stream. Both methods may be called at any time, and do nothing after the stream
+ * has ended.
+ */
+export interface StreamOut {
+  /** Signals that `next` has a frame to return. */
+  wake(): void;
+  /** Ends the stream after the frames returned so far, including one that `next` is about to return. */
+  end(code: ErrorCode | 'OK', message: string): void;
+}
+
+/** A kind of stream, such as watches or backups. */
+export interface StreamTopic {
+  /** Throwing a `KvorumError` ends the stream before its first frame. */
+  open(argument: Uint8Array, out: StreamOut, caller: Caller): StreamSource;
+}
+
+/** Topics by the name that clients use. */
+export type StreamTopics = Readonly<Record<string, StreamTopic>>;
+
+export interface StreamsOptions {
+  readonly topics: StreamTopics;
+  readonly clock: Clock;
+  readonly report: Report<NodeEvent>;
+  readonly streamsMax: number;
+  readonly sliceMs: Millis;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+/** Byte budgets per tick: for all readers together, for one reader, and for one stream. */
+const tickBytesMax = 1_048_576;
+const readerSliceBytes = 65_536;
+const streamSliceBytes = 16_384;
+
+/** The maximum framing overhead per payload. */
+const frameBytes = 32;
+
+class Stream implements StreamOut {
+  readonly id: number;
+  readonly topic: string;
+  readonly reader: Reader;
+  /** Negative after a frame that was larger than the remaining credit. */
+  creditBytes: number;
+  sequence = 0;
+  /** `undefined` before the source is opened and after it is released. */
+  source: StreamSource | undefined;
+  /** The source has no frames until it calls `wake`. */
+  isEmpty = false;
+  /** A call into the source is in progress, so it must not be released now. */
+  isInSource = false;
+  ending: StreamEnd | undefined;
+  /** The stream is in its reader's queue. */
+  isQueued = false;
+  private readonly changed: (stream: Stream) => void;
+
+  constructor(frame: OpenStream, reader: Reader, changed: (stream: Stream) => void) {
+    this.id = frame.requestId;
+    this.topic = frame.topic;
+    this.reader = reader;
+    this.creditBytes = frame.creditBytes;
+    this.changed = changed;
+  }
+
+  /** Whether a frame may be ready to send. */
+  get isReady(): boolean {
+    return this.ending !== undefined || (this.source !== undefined && !this.isEmpty && this.creditBytes > 0);
+  }
+
+  wake(): void {
+    this.isEmpty = false;
+    this.changed(this);
+  }
+
+  end(code: string, message: string): void {
+    if (this.ending !== undefined || (this.source === undefined && !this.isInSource)) return;
+    this.ending = { kind: 'streamEnd', requestId: this.id, code, message };
+    this.changed(this);
+  }
+}
+
+/** A caller with its streams. */
+class Reader {
+  readonly caller: StreamCaller;
+  readonly streams = new Map<number, Stream>();
+  /** Streams that have a source. */
+  openCount = 0;
+  /** The highest stream id that the caller has opened. Ids must ascend. */
+  lastId = 0;
+  /** Ready streams, in round-robin order. */
+  queue: Stream[] = [];
+  isQueued = false;
+
+  constructor(caller: StreamCaller) {
+    this.caller = caller;
+  }
+}
+
+export class Streams {
+  private readonly options: StreamsOptions;
+  private readonly readers = new Map<StreamCaller, Reader>();
+  /** Readers with ready streams, in round-robin order. */
+  private queue: Reader[] = [];
+  private openCount = 0;
+
+  constructor(options: StreamsOptions) {
+    this.options = options;
+  }
+
+  /** Streams that are open now. */
+  get count(): number {
+    return this.openCount;
+  }
+
+  /** Whether the caller has a stream that is open. */
+  has(caller: StreamCaller): boolean {
+    return (this.readers.get(caller)?.streams.size ?? 0) > 0;
+  }
+
+  /** Throws `PROTOCOL`, with nothing changed, if the stream id does not ascend. */
+  open(caller: StreamCaller, frame: OpenStream): void {
+    const reader = this.readers.get(caller) ?? new Reader(caller);
+    const { requestId } = frame;
+    if (requestId <= reader.lastId) {
+      throw new KvorumError(
+        'PROTOCOL',
+        `stream ${requestId} cannot be opened: stream ids must ascend, and the last one was ${reader.lastId}`,
+      );
+    }
+    // Streams over the limit stay until their error is sent. Disconnect a client that does not read even
+    // those.
+    if (reader.streams.size >= 2 * caller.limits.streamsMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${reader.streams.size} streams are waiting for this client to read`,
+      );
+    }
+    // Closed streams leave the queue only when it is served, which never happens while the client does not
+    // read.
+    if (reader.queue.length >= 4 * caller.limits.streamsMax) {
+      reader.queue = reader.queue.filter(({ id }) => reader.streams.has(id));
+    }
+    this.readers.set(caller, reader);
+    reader.lastId = requestId;
+    const stream = new Stream(frame, reader, this.changed);
+    reader.streams.set(requestId, stream);
+    this.openSource(stream, frame);
+  }
+
+  /** Adds credit. Throws `PROTOCOL` if it exceeds the window or the stream was never opened. */
+  credit(caller: StreamCaller, { requestId, bytes }: StreamCredit): void {
+    const stream = this.find(caller, requestId);
+    if (stream === undefined) return;
+    const creditBytes = stream.creditBytes + bytes;
+    if (creditBytes > wireLimits.streamCreditBytesMax) {
+      throw new KvorumError(
+        'PROTOCOL',
+        `stream ${requestId} would have a credit of ${creditBytes} bytes, the limit is ${wireLimits.streamCreditBytesMax}`,
+      );
+    }
+    stream.creditBytes = creditBytes;
+    this.changed(stream);
+  }
+
+  /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */
+  close(caller: StreamCaller, { requestId }: CloseStream): void {
+    const stream = this.find(caller, requestId);
+    if (stream !== undefined) this.forget(stream);
+  }
+
+  /** Called when the caller's send buffer has drained. */
+  drained(caller: StreamCaller): void {
+    const reader = this.readers.get(caller);
+    if (reader !== undefined) this.enqueue(reader);
+  }
+
+  /** Closes all streams of a caller that has disconnected. */
+  release(caller: StreamCaller): void {
+    const reader = this.readers.get(caller);
+    if (reader === undefined) return;
+    this.readers.delete(caller);
+    for (const stream of reader.streams.values()) this.forget(stream);
+  }
+
+  /** Called at the end of a tick: serves readers in order until the tick's byte or time budget is spent. */
+  flush(): void {
+    if (this.queue.length === 0) return;
+    const startedMs = this.options.clock.nowMs();
+    const readers = this.queue;
+    this.queue = [];
+    let served = 0;
+    for (let bytes = 0; served < readers.length && bytes < tickBytesMax; served++) {
+      if (served > 0 && this.isSliceOver(startedMs)) break;
+      bytes += this.serve(readers[served] as Reader, startedMs);
+    }
+    // Readers that were not served go first in the next tick.
+    if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
+    if (this.queue.length > 0) this.options.wake();
+  }
+
+  /**
+   * Serves a reader's streams round-robin, within its byte budget and the time slice. Returns the bytes sent.
+   */
+  private serve(reader: Reader, startedMs: Millis): number {
+    reader.isQueued = false;
+    const { caller } = reader;
+    if (reader.queue.length === 0) return 0;
+    const writableBytes = caller.writableBytes;
+    // The reader is queued again when its buffer drains or it has new frames.
+    if (writableBytes <= 0) return 0;
+    const sliceBytes = Math.min(readerSliceBytes, writableBytes);
+    const waiting = reader.queue;
+    reader.queue = [];
+    const frames: (StreamData | StreamEnd)[] = [];
+    let bytes = 0;
+    let served = 0;
+    for (; served < waiting.length && bytes < sliceBytes; served++) {
+      if (served > 0 && this.isSliceOver(startedMs)) break;
+      const stream = waiting[served] as Stream;
+      stream.isQueued = false;
+      bytes += this.pull(stream, Math.min(streamSliceBytes, sliceBytes - bytes), startedMs, frames);
+      this.changed(stream);
+    }
+    if (served < waiting.length) reader.queue = [...waiting.slice(served), ...reader.queue];
+    if (frames.length > 0) caller.sendFrames(frames);
+    this.enqueue(reader);
+    return bytes;
+  }
+
+  /** Pulls frames from one stream, at least one if available. Returns their size in bytes. */
+  private pull(
+    stream: Stream,
+    sliceBytes: number,
+    startedMs: Millis,
+    frames: (StreamData | StreamEnd)[],
+  ): number {
+    let bytes = 0;
+    while (stream.isReady && stream.ending === undefined && bytes < sliceBytes) {
+      if (bytes > 0 && this.isSliceOver(startedMs)) break;
+      const payload = this.poll(stream);
+      if (payload === undefined) break;
+      stream.sequence++;
+      stream.creditBytes -= payload.length;
+      bytes += payload.length + frameBytes;
+      frames.push({ kind: 'streamData', requestId: stream.id, sequence: stream.sequence, payload });
+    }
+    const { ending } = stream;
+    if (ending !== undefined) {
+      frames.push(ending);
+      bytes += frameBytes + ending.message.length;
+      this.forget(stream);
+    }
+    return bytes;
+  }
+
+  private isSliceOver(startedMs: Millis): boolean {
+    const { clock, sliceMs } = this.options;
+    return clock.nowMs() - startedMs >= sliceMs;
+  }
+
+  private poll(stream: Stream): Uint8Array | undefined {
+    stream.isInSource = true;
+    // Set before the call, because the source may call `wake` from within `next`.
+    stream.isEmpty = true;
+    try {
+      const payload = stream.source?.next();
+      if (payload === undefined) return undefined;
+      stream.isEmpty = false;
+      const { length } = payload;
+      if (length >= 1 && length <= wireLimits.streamPayloadBytesMax) return payload;
+      throw new Error(
+        `the topic ${stream.topic} produced a frame of ${length} bytes; a frame must have 1 to ${wireLimits.streamPayloadBytesMax} bytes`,
+      );
+    } catch (error) {
+      this.fail(stream, error);
+      return undefined;
+    } finally {
+      stream.isInSource = false;
+    }
+  }
+
+  private openSource(stream: Stream, { topic, argument }: OpenStream): void {
+    stream.isInSource = true;
+    try {
+      stream.source = this.topicOf(stream, topic).open(argument, stream, stream.reader.caller);
+      this.openCount++;
+      stream.reader.openCount++;
+    } catch (error) {
+      this.fail(stream, error);
+    } finally {
+      stream.isInSource = false;
+    }
+    this.changed(stream);
+  }
+
+  /** Throws if the topic is unknown or a stream limit is reached. */
+  private topicOf({ reader }: Stream, name: string): StreamTopic {
+    const { topics, streamsMax } = this.options;
+    const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
+    if (topic === undefined) {
+      throw new KvorumError(
+        'UNSUPPORTED',
+        `this node does not support the stream topic ${JSON.stringify(name)}`,
+      );
+    }
+    const { streamsMax: callerStreamsMax } = reader.caller.limits;
+    if (reader.openCount >= callerStreamsMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${callerStreamsMax} streams are open on this connection; close some or raise limits.connectionStreamsMax`,
+      );
+    }
+    if (this.openCount >= streamsMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${streamsMax} streams are open on this node; try another node or raise limits.streamsMax`,
+      );
+    }
+    return topic;
+  }
+
+  /** An exception from a source ends its stream. Only a corrupt or failing store stops the node. */
+  private fail(stream: Stream, error: unknown): void {
+    if (KvorumError.is(error)) {
+      if (isStorageFailure(error)) throw error;
+      stream.end(error.code, error.message);
+      return;
+    }
+    const reason = error instanceof Error ? error.message : String(error);
+    this.options.report({ kind: 'streamFailed', topic: stream.topic, reason });
+    stream.end('INTERNAL', `the stream failed: ${reason}`);
+  }
+
+  private find(caller: StreamCaller, id: number): Stream | undefined {
+    const reader = this.readers.get(caller);
+    if (reader === undefined || id > reader.lastId) {
+      throw new KvorumError('PROTOCOL', `stream ${id} was never opened on this connection`);
+    }
+    // A missing stream has ended, and the client did not know that yet.
+    return reader.streams.get(id);
+  }
+
+  /** Removes the stream. No more frames are sent for it or pulled from its source. */
+  private forget(stream: Stream): void {
+    stream.reader.streams.delete(stream.id);
+    stream.ending = undefined;
+    this.releaseSource(stream);
+  }
+
+  private releaseSource(stream: Stream): void {
+    const { source, reader, topic } = stream;
+    if (source === undefined) return;
+    stream.source = undefined;
+    this.openCount--;
+    reader.openCount--;
+    try {
+      source.close();
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      this.options.report({ kind: 'streamFailed', topic, reason });
+    }
+  }
+
+  /** Queues the stream if it is ready to send. */
+  private readonly changed = (stream: Stream): void => {
+    if (stream.isInSource) return;
+    if (stream.ending !== undefined) this.releaseSource(stream);
+    if (stream.isQueued || !stream.isReady) return;
+    stream.isQueued = true;
+    stream.reader.queue.push(stream);
+    this.enqueue(stream.reader);
+  };
+
+  private enqueue(reader: Reader): void {
+    if (reader.isQueued || reader.queue.length === 0) return;
+    reader.isQueued = true;
+    this.queue.push(reader);
+    if (this.queue.length === 1) this.options.wake();
+  }
+}

@@ -1,0 +1,431 @@
+// WebSocket client connections: the handshake, limits, leader notifications, and a per-connection outbox that
+// is flushed once per tick. Input is untrusted, and a protocol violation closes only the offending
+// connection.
+
+import { assertNever } from '../../base/assert.js';
+import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
+import { KvorumError, type Outcome } from '../../base/errors.js';
+import { commandLevels } from '../../kv/format-level.js';
+import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
+import type {
+  LeaderNotice,
+  ServerFrame,
+  ServerHello,
+  StreamData,
+  StreamEnd,
+} from '../../wire/clients/responses.js';
+import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
+import { healthLevel } from '../../wire/clients/status.js';
+import { agreedProtocol, ownVersions } from '../../wire/versions.js';
+import { encodeServerMessages } from '../../wire/clients/response-codec.js';
+import {
+  errorResponse,
+  isStorageFailure,
+  PendingRequests,
+  principalOf,
+  type ResponseFrame,
+  type Caller,
+  type CallerLimits,
+  type Principal,
+} from './caller.js';
+import type { NodeEvent } from '../events.js';
+import type { OpenStreams, RequestFrame } from './dispatcher.js';
+import { RequestScheduler } from './request-scheduler.js';
+import type { StreamCaller } from './streams.js';
+
+export interface ClientsOptions {
+  readonly network: Network;
+  readonly report: Report<NodeEvent>;
+  readonly timers: Timers;
+  readonly limits: CallerLimits;
+  /**
+   * The server hello, or the reason why the node cannot serve yet. In that case the client is disconnected
+   * and retries.
+   */
+  hello(): ServerHello | string;
+  request(caller: Caller, frame: RequestFrame): void;
+  openStream(caller: StreamCaller, frame: OpenStream): void;
+  readonly streams: OpenStreams;
+  /** Called when a connection's send buffer has drained. */
+  drained(): void;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+/** Limits how long a connection can occupy a slot without completing the handshake. */
+const handshakeTimeoutMs = 5_000;
+
+/** While all slots are taken, a client that sends no request for this long counts as idle. */
+const idleAfterMs = 10_000;
+
+/**
+ * Streams write to a connection only while it buffers less than this. The value is above the link's drain
+ * threshold and far below the limit for buffered responses, so a stream never causes a disconnect.
+ */
+const streamBacklogBytes = 2 * linkBacklogBytes;
+
+/** One connection, as a `Caller`. Responses to a closed connection are dropped. */
+class Client implements StreamCaller {
+  readonly principal: Principal;
+  readonly limits: CallerLimits;
+  readonly link: LinkId;
+  readonly requests: PendingRequests;
+  isHandshakeDone = false;
+  /** Speaks protocol 2: its requests are refused until the handshake timeout closes the connection. */
+  isOutdated = false;
+  knowsSlots = false;
+  knowsHealth = false;
+  isGone = false;
+  /** It has sent no request since the current search for idle clients started. */
+  isQuiet = false;
+  outbox: ServerFrame[] = [];
+  private readonly clients: Clients;
+
+  constructor(link: LinkId, principal: Principal, limits: CallerLimits, clients: Clients) {
+    this.link = link;
+    this.principal = principal;
+    this.limits = limits;
+    this.requests = new PendingRequests(limits.requestsMax);
+    this.clients = clients;
+  }
+
+  get address(): string {
+    return this.clients.addressOf(this);
+  }
+
+  get writableBytes(): number {
+    return streamBacklogBytes - this.clients.bufferedBytes(this);
+  }
+
+  isCancelled(requestId: number): boolean {
+    return this.requests.isCancelled(requestId);
+  }
+
+  /** Queues the response. It is sent at the end of the tick. */
+  respond(frame: ResponseFrame): void {
+    if (this.requests.end(frame.requestId)) this.clients.enqueue(this, frame);
+  }
+
+  sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
+    this.clients.send(this, frames);
+  }
+}
+
+export class Clients {
+  private readonly options: ClientsOptions;
+  private readonly byLink = new Map<LinkId, Client>();
+  private readonly scheduler: RequestScheduler<Client>;
+  private dirty: Client[] = [];
+  /** Eviction candidates, found while all slots were taken. The last element is evicted first. */
+  private idle: Client[] = [];
+  private isFindingIdle = false;
+
+  constructor(options: ClientsOptions) {
+    this.options = options;
+    const { timers, network } = options;
+    this.scheduler = new RequestScheduler({
+      timers,
+      handle: (client, frame) => this.dispatch(client, frame),
+      failed: (client, error) => this.failed(client, error),
+      pause: ({ link }, waitingBytes) => network.pause(link, waitingBytes),
+      resume: ({ link }) => network.resume(link),
+    });
+  }
+
+  get count(): number {
+    return this.byLink.size;
+  }
+
+  /** Bytes buffered for sending over all connections. Takes time linear in their number. */
+  get waitingBytes(): number {
+    let bytes = 0;
+    for (const link of this.byLink.keys()) bytes += this.options.network.bufferedBytes(link);
+    return bytes;
+  }
+
+  accept(link: LinkId): void {
+    const { network, limits } = this.options;
+    const client = new Client(link, principalOf(network.identityOf(link)), limits, this);
+    this.byLink.set(link, client);
+    this.options.timers.set(handshakeTimeoutMs, () => {
+      if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
+      else if (!client.isHandshakeDone)
+        this.disconnect(client, 'TIMEOUT', 'the client sent no hello before the handshake timeout');
+    });
+  }
+
+  has(link: LinkId): boolean {
+    return this.byLink.has(link);
+  }
+
+  closed(link: LinkId): void {
+    const client = this.byLink.get(link);
+    if (client !== undefined) this.forget(client);
+  }
+
+  /** Called when the link's send buffer has drained. */
+  drained(link: LinkId): void {
+    const client = this.byLink.get(link);
+    if (client === undefined) return;
+    this.options.streams.drained(client);
+    this.options.drained();
+  }
+
+  receive(link: LinkId, message: Uint8Array): void {
+    const client = this.byLink.get(link);
+    if (client === undefined) return;
+    if (!client.isHandshakeDone && (client.isOutdated || isProtocol2Hello(message)))
+      this.rejectOutdated(client, message);
+    else this.scheduler.receive(client, message);
+  }
+
+  private rejectOutdated(client: Client, message: Uint8Array): void {
+    client.isOutdated = true;
+    try {
+      const isSent = rejectProtocol2(message).every((response) =>
+        this.options.network.send(client.link, response),
+      );
+      if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
+    } catch (error) {
+      this.failed(client, error);
+    }
+  }
+
+  /** Notifies every client of the current leader. */
+  notifyLeader(notice: LeaderNotice): void {
+    for (const client of this.byLink.values()) {
+      if (client.isHandshakeDone) this.enqueue(client, notice);
+    }
+  }
+
+  /** Resends the server hello to every client after a membership change. */
+  resendHello(): void {
+    const hello = this.options.hello();
+    if (typeof hello === 'string') return;
+    for (const client of this.byLink.values()) if (client.isHandshakeDone) this.enqueue(client, hello);
+  }
+
+  /** Sends the queued frames, packed into messages near the target size. */
+  flush(): void {
+    this.scheduler.tickEnded();
+    if (this.dirty.length === 0) return;
+    const clients = this.dirty;
+    this.dirty = [];
+    for (const client of clients) this.flushOne(client);
+  }
+
+  closeAll(reason: string): void {
+    for (const client of this.byLink.values()) {
+      this.flushOne(client);
+      this.forget(client);
+      this.options.network.close(client.link, reason);
+    }
+  }
+
+  /** A `KvorumError` is the client's fault and closes its connection. Disk errors and bugs are rethrown. */
+  private failed(client: Client, error: unknown): void {
+    if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
+    this.disconnect(client, error.code, error.message);
+  }
+
+  private dispatch(client: Client, frame: ClientFrame): void {
+    if (frame.kind === 'hello') {
+      this.handleHello(client, frame);
+      return;
+    }
+    if (!client.isHandshakeDone) {
+      throw new KvorumError('PROTOCOL', 'the first frame on a client connection must be a hello');
+    }
+    switch (frame.kind) {
+      case 'ping':
+        this.enqueue(client, { kind: 'pong', requestId: frame.requestId });
+        return;
+      case 'cancel':
+        client.requests.cancel(frame.requestId);
+        return;
+      case 'openStream':
+        this.options.openStream(client, frame);
+        return;
+      case 'streamCredit':
+        this.options.streams.credit(client, frame);
+        return;
+      case 'closeStream':
+        this.options.streams.close(client, frame);
+        return;
+      case 'write':
+      case 'get':
+      case 'range':
+      case 'count':
+      case 'status':
+      case 'raiseFormat':
+      case 'readTransaction':
+      case 'history':
+      case 'changes':
+      case 'revisionAt':
+      case 'leases':
+      case 'leaseKeys':
+      case 'members':
+      case 'changeMember':
+      case 'join':
+        this.request(client, frame);
+        return;
+      default:
+        assertNever(frame);
+    }
+  }
+
+  private request(client: Client, frame: RequestFrame): void {
+    client.isQuiet = false;
+    if (client.requests.begin()) {
+      this.options.request(client, frame);
+      return;
+    }
+    const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;
+    this.enqueue(client, errorResponse(frame.requestId, 'OVERLOADED', message));
+  }
+
+  private handleHello(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
+    if (client.isHandshakeDone) throw new KvorumError('PROTOCOL', 'a second hello on one connection');
+    agreedProtocol(ownVersions, hello, 'this node', 'the client');
+    const respond = this.options.hello();
+    if (typeof respond === 'string') throw new KvorumError('UNAVAILABLE', respond);
+    const ids = [undefined, respond.clusterId, ...(respond.earlierIds ?? [])];
+    if (!ids.includes(hello.clusterId)) {
+      throw new KvorumError(
+        'IDENTITY',
+        `this node belongs to cluster ${respond.clusterId}, not ${hello.clusterId}`,
+      );
+    }
+    let rejection = this.options.network.admit(client.link);
+    if (rejection?.details['isFull'] === true && this.evictIdle())
+      rejection = this.options.network.admit(client.link);
+    if (rejection !== undefined) throw rejection;
+    client.isHandshakeDone = true;
+    client.knowsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
+    client.knowsHealth = hello.formatLevelMax >= healthLevel;
+    this.enqueue(client, respond);
+  }
+
+  /**
+   * Evicts one idle client to free a slot, and returns whether there was one. Finding idle clients takes
+   * `idleAfterMs`, so the first new clients to hit the limit are rejected and must retry.
+   */
+  private evictIdle(): boolean {
+    for (let client = this.idle.pop(); client !== undefined; client = this.idle.pop()) {
+      if (!this.isIdle(client)) continue;
+      this.disconnect(
+        client,
+        'OVERLOADED',
+        'this idle connection was closed to free a slot for a new client',
+      );
+      return true;
+    }
+    if (this.isFindingIdle) return false;
+    this.isFindingIdle = true;
+    for (const client of this.byLink.values()) client.isQuiet = client.isHandshakeDone;
+    this.options.timers.set(idleAfterMs, () => {
+      this.isFindingIdle = false;
+      // The oldest connections are evicted first.
+      this.idle = [...this.byLink.values()].filter((client) => this.isIdle(client)).reverse();
+    });
+    return false;
+  }
+
+  private isIdle(client: Client): boolean {
+    const hasNothing = client.requests.count === 0 && !this.options.streams.has(client);
+    return client.isQuiet && !client.isGone && hasNothing;
+  }
+
+  /** Queues a frame for the client. It is sent at the end of the tick. */
+  enqueue(client: Client, frame: ServerFrame): void {
+    if (client.isGone) return;
+    if (client.outbox.length === 0) {
+      if (this.dirty.length === 0) this.options.wake();
+      this.dirty.push(client);
+    }
+    client.outbox.push(frame);
+  }
+
+  /** The address for per-address limits. Empty for this machine, which is exempt from them. */
+  addressOf({ link }: Client): string {
+    const origin = this.options.network.originOf(link);
+    return origin === undefined || origin.isLocal ? '' : origin.address;
+  }
+
+  /** Bytes buffered for sending to the client. */
+  bufferedBytes(client: Client): number {
+    return this.options.network.bufferedBytes(client.link);
+  }
+
+  /**
+   * Sends stream frames immediately. The link has space for them, and queued responses were flushed first.
+   */
+  send(client: Client, frames: readonly (StreamData | StreamEnd)[]): void {
+    if (client.isGone) return;
+    for (const message of encodeServerMessages(frames)) {
+      if (this.options.network.send(client.link, message)) continue;
+      this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
+      return;
+    }
+  }
+
+  private flushOne(client: Client): void {
+    const frames = client.outbox;
+    client.outbox = [];
+    if (frames.length === 0 || client.isGone) return;
+    for (const message of this.encode(client, frames)) {
+      if (this.options.network.send(client.link, message)) continue;
+      this.disconnect(client, 'OVERLOADED', 'the client reads its responses too slowly');
+      return;
+    }
+  }
+
+  /** A frame that cannot be encoded fails only its own request, or at worst this connection. */
+  private encode(client: Client, frames: readonly ServerFrame[]): Uint8Array[] {
+    try {
+      return encodeServerMessages(frames);
+    } catch {
+      return frames.flatMap((frame) => this.encodeAlone(client, frame));
+    }
+  }
+
+  private encodeAlone(client: Client, frame: ServerFrame): Uint8Array[] {
+    try {
+      return encodeServerMessages([frame]);
+    } catch (error) {
+      const code = KvorumError.is(error) ? error.code : 'INTERNAL';
+      const reason = error instanceof Error ? error.message : String(error);
+      this.options.report({ kind: 'frameNotEncoded', link: client.link, frame: frame.kind, reason });
+      if (!('requestId' in frame)) {
+        this.disconnect(client, code, `the frame ${frame.kind} cannot be encoded`);
+        return [];
+      }
+      const message = `cannot encode the response: ${reason}`;
+      return encodeServerMessages([
+        errorResponse(frame.requestId, code, message, outcomeWithout(frame.kind)),
+      ]);
+    }
+  }
+
+  private disconnect(client: Client, code: string, message: string): void {
+    if (client.isGone) return;
+    this.options.report({ kind: 'clientClosed', link: client.link, code, message });
+    this.forget(client);
+    this.options.network.close(client.link, `${code}: ${message}`.slice(0, 120));
+  }
+
+  private forget(client: Client): void {
+    client.isGone = true;
+    client.outbox = [];
+    this.byLink.delete(client.link);
+    this.scheduler.forget(client);
+    this.options.streams.release(client);
+  }
+}
+
+/** The outcome to report for a request whose response cannot be sent. */
+function outcomeWithout(respond: ServerFrame['kind']): Outcome {
+  // A mutation may have taken effect already.
+  const changes = respond === 'written' || respond === 'transacted';
+  return changes || respond === 'formatRaised' || respond === 'error' ? 'unknown' : 'none';
+}

@@ -1,0 +1,238 @@
+// Offline backup of a stopped node, as a last resort. It contains the store plus every log entry, including
+// entries not known to be committed. The data directory is never modified: LevelDB writes to any database it
+// opens, so it opens a copy that hard-links the immutable files.
+
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { BackupEncoder } from '../../backup/encoder.js';
+import type { BackupHeader } from '../../backup/header.js';
+import { defined } from '../../base/assert.js';
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { viewOfIdleStore } from '../../kv/pinned-view.js';
+import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
+import type { SavedState } from '../../kv/backup/state.js';
+import type { SavedPart } from '../../kv/backup/types.js';
+import { isLegacyDirectory, readLegacyMember } from '../../legacy/directory.js';
+import { LegacyState } from '../../legacy/state.js';
+import { NodeDisk } from '../../storage/disk/node-disk.js';
+import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
+import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
+import { identityOf } from '../../storage/data-dir/identity.js';
+import { LevelStores } from '../../storage/leveldb/stores.js';
+import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
+import { defaultNodeConfig } from '../config/node-config.js';
+import { containStores } from '../error-boundary.js';
+import { readClusterRecord } from '../cluster/cluster-record.js';
+import { systemClock, systemEntropy } from '../platform.js';
+import { applyLog } from './apply-log.js';
+import { openScratchStore } from './open-store.js';
+import { guardForReading, type ReadGuard } from './read-guard.js';
+import { copyStore, removeDirectory } from './store-copy.js';
+
+export interface OfflineBackupOptions {
+  readonly dataDirectory: string;
+  /**
+   * Holds the copy, and is removed at the end. Existing contents are leftovers of an earlier run and are
+   * deleted.
+   */
+  readonly scratchDirectory: string;
+  readonly currentOnly: boolean;
+}
+
+/** The bytes of a backup file. Can be iterated once, and must be disposed even if it was never read. */
+export interface OfflineBackup extends AsyncIterable<Uint8Array>, AsyncDisposable {
+  readonly header: BackupHeader;
+  /**
+   * The log may have lost entries to disk corruption, and the node had not recovered them from its peers yet.
+   */
+  readonly isBehind: boolean;
+}
+
+/**
+ * Rejects with `CONFIG` if the directory is not a member's, `IDENTITY` if a node is running on it, `CORRUPT`
+ * if the store or log is corrupt, `FORMAT` for data of newer software, and `DISK` for I/O errors.
+ */
+export async function openOfflineBackup(options: OfflineBackupOptions): Promise<OfflineBackup> {
+  const copy = new DataDirCopy(options);
+  try {
+    const { member, isBehind } = await copy.lock();
+    const { state, commitIndex, parts } = await copy.read();
+    const header: BackupHeader = {
+      ...member,
+      clusterName: null,
+      source: 'folder',
+      commitIndex: Math.min(commitIndex, state.index),
+      ...state,
+      currentOnly: options.currentOnly,
+      savedMs: Math.round(systemClock.wallMs()),
+    };
+    return {
+      header,
+      isBehind,
+      [Symbol.asyncIterator]: () => bytesOf(parts, header),
+      [Symbol.asyncDispose]: () => copy.close(),
+    };
+  } catch (error) {
+    await copy.close();
+    throw error;
+  }
+}
+
+type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
+
+/** A node's state at the end of its log. */
+interface Contents {
+  readonly state: SavedState;
+  /** The highest index that the node knew to be committed. */
+  readonly commitIndex: number;
+  readonly parts: AsyncIterable<SavedPart>;
+}
+
+/** Holds the data directory's read guard and the scratch copy of its store. */
+class DataDirCopy {
+  private readonly options: OfflineBackupOptions;
+  private readonly disk: NodeDisk;
+  /** Written by release a046669. */
+  private readonly isLegacy: boolean;
+  /** Cleanup steps, run in reverse order. */
+  private readonly cleanups: (() => Promise<void>)[] = [];
+  private member: Member | undefined;
+  private guard: ReadGuard | undefined;
+  private current = firstCurrent;
+
+  constructor(options: OfflineBackupOptions) {
+    this.options = options;
+    this.disk = new NodeDisk(options.dataDirectory);
+    this.isLegacy = isLegacyDirectory(options.dataDirectory);
+    this.cleanups.push(() => this.disk.closeAll());
+  }
+
+  async lock(): Promise<{ member: Member; isBehind: boolean }> {
+    const { dataDirectory } = this.options;
+    const member = this.isLegacy
+      ? { ...readLegacyMember(dataDirectory), earlierIds: [] }
+      : memberOf(this.disk, dataDirectory);
+    const guard = await guardForReading(dataDirectory);
+    this.cleanups.push(() => guard.release());
+    this.member = member;
+    this.guard = guard;
+    this.current = readCurrent(readOnlyDisk(this.disk)) ?? firstCurrent;
+    return { member, isBehind: this.current.catchingUp };
+  }
+
+  /** Finishes all reads of the data directory. The returned parts are read from the copy. */
+  async read(): Promise<Contents> {
+    const { dataDirectory, scratchDirectory } = this.options;
+    const { store } = this.current;
+    // Touch the scratch directory only under the lock: it may belong to another run that holds the lock.
+    this.cleanups.push(() => removeDirectory(scratchDirectory));
+    try {
+      await removeDirectory(scratchDirectory);
+      await copyStore(join(dataDirectory, store), join(scratchDirectory, store));
+      return await (this.isLegacy ? this.readLegacy() : this.readCurrentFormat());
+    } finally {
+      // Verify after a failure too: files that a running node changes look corrupt.
+      await this.guard?.verify();
+    }
+  }
+
+  private async readCurrentFormat(): Promise<Contents> {
+    const { scratchDirectory, currentOnly } = this.options;
+    const stores = new LevelStores(scratchDirectory);
+    this.cleanups.push(() => stores.closeAll());
+    let settle: Done = () => undefined;
+    const contain = (run: () => void): void => {
+      try {
+        run();
+      } catch (error) {
+        settle(error as Error);
+      }
+    };
+    const opened = await openScratchStore(containStores(stores, contain), this.current.store);
+    const { log, commitIndex } = this.openLog(opened.stateMachine.appliedIndex);
+    await new Promise<void>((resolve, reject) => {
+      settle = (error) => (error === undefined ? resolve() : reject(error));
+      applyLog(opened, log, contain, settle);
+    });
+    const reader = new BackupStateReader(viewOfIdleStore(opened.store, backupTables), currentOnly);
+    const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
+    return {
+      state: defined(await readState(), 'the state of the store'),
+      commitIndex,
+      parts: partsOf(reader),
+    };
+  }
+
+  private async readLegacy(): Promise<Contents> {
+    const { dataDirectory, scratchDirectory, currentOnly } = this.options;
+    const original = join(dataDirectory, this.current.store);
+    const copy = join(scratchDirectory, this.current.store);
+    const state = await LegacyState.open({ original, copy, scratch: join(scratchDirectory, 'keys') });
+    this.cleanups.push(() => state.close());
+    const { log, commitIndex } = blameStoreForGap(original, () => this.openLog(state.appliedIndex));
+    await state.replay(log);
+    return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
+  }
+
+  private openLog(appliedIndex: number): { log: ReadOnlyWal; commitIndex: number } {
+    const log = openReadOnlyWal({
+      disk: this.disk,
+      directory: this.current.log,
+      ...defined(this.member, "the data directory's member"),
+      entropy: systemEntropy,
+      segmentBytes: defaultNodeConfig.wal.segmentBytes,
+      report: () => undefined,
+      appliedIndexFloor: appliedIndex,
+    });
+    return { log, commitIndex: Math.max(log.hardState.commitIndex, appliedIndex) };
+  }
+
+  async close(): Promise<void> {
+    for (let cleanup = this.cleanups.pop(); cleanup !== undefined; cleanup = this.cleanups.pop()) {
+      await cleanup();
+    }
+  }
+}
+
+/** LevelDB takes a truncated file for a torn write and opens an older state, which the log no longer continues. */
+function blameStoreForGap<T>(store: string, openLog: () => T): T {
+  try {
+    return openLog();
+  } catch (cause) {
+    const gap = KvorumError.is(cause, 'CORRUPT') && cause.details['gap'];
+    if (typeof gap !== 'string') throw cause;
+    const files = readdirSync(store).filter((name) => name.endsWith('.log'));
+    const message = `the store ${store} is truncated (${files.join(', ') || 'its .log file is missing'}): ${gap}`;
+    throw new KvorumError('CORRUPT', message, { details: { path: store }, cause });
+  }
+}
+
+function memberOf(disk: NodeDisk, dataDirectory: string): Member {
+  const directory = readOnlyDisk(disk);
+  const identity = identityOf(directory);
+  const record = identity === undefined ? undefined : readClusterRecord(directory);
+  if (identity !== undefined && record !== undefined) {
+    const { clusterId, earlierIds = [] } = record.formation;
+    return { nodeId: identity.nodeId, clusterId, earlierIds };
+  }
+  const what =
+    identity === undefined ? "is not a node's data directory" : 'belongs to a node that was never a member';
+  throw new KvorumError('CONFIG', `${dataDirectory} ${what}: there is nothing to save`);
+}
+
+async function* partsOf(reader: BackupStateReader): AsyncGenerator<SavedPart, void> {
+  const next = promisify<SavedPart | undefined>((done) => reader.next(done));
+  for (let part = await next(); part !== undefined; part = await next()) yield part;
+}
+
+async function* bytesOf(
+  parts: AsyncIterable<SavedPart>,
+  header: BackupHeader,
+): AsyncGenerator<Uint8Array, void> {
+  const encoder = new BackupEncoder();
+  yield encoder.begin(header);
+  for await (const part of parts) yield* encoder.part(part);
+  yield encoder.end();
+}

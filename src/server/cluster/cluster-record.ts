@@ -1,0 +1,114 @@
+// Reads and writes `cluster.json`, which records the cluster that this node belongs to. It is kept apart from
+// the log so that a lost log is detected, and it is the only file that holds the cluster secret.
+//
+// Bootstrap writes it twice: as `forming` before the log is created, and as `formed` once the log is durable.
+// A node announces its membership only when `formed`, so after a crash in between the steps can safely be
+// repeated.
+
+import { toHex } from '../../base/bytes.js';
+import type { Disk, NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { LogIndex } from '../../raft/types.js';
+import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js';
+import type { BootstrapRecord, FoundingMember } from '../../wire/commands/entry-codec.js';
+import { isNodeId } from '../../wire/node-id.js';
+import { ClusterSecret } from '../peers/secret.js';
+
+const recordPath = 'cluster.json';
+const recordFormatVersion = 3;
+
+export interface ClusterRecord {
+  readonly state: 'forming' | 'formed';
+  readonly formation: BootstrapRecord;
+  readonly secret: ClusterSecret;
+  /** `current.json` has existed since bootstrap. Not set in directories that earlier builds bootstrapped. */
+  readonly namesPair?: boolean;
+  /** The member id of a node that joined an existing cluster. */
+  readonly memberId?: NodeId | undefined;
+  /** The last applied membership. A node that has just joined, or whose store is corrupt, starts from it. */
+  readonly members?: MembersAt | undefined;
+  /**
+   * In a restored cluster: the nodes that may join without a token, provided that they are empty and respond
+   * at their address.
+   */
+  readonly admits?: readonly NodeId[] | undefined;
+}
+
+/** What a member knows about its cluster independently of its log. */
+export type Membership = Pick<ClusterRecord, 'formation' | 'secret' | 'memberId' | 'members' | 'admits'>;
+
+export interface MembersAt {
+  readonly index: LogIndex;
+  readonly payload: Uint8Array;
+}
+
+/** Returns `undefined` if there is no record. Throws `CORRUPT` if it is corrupt or has a newer format. */
+export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
+  const json = readJsonFile(disk, recordPath, recordFormatVersion);
+  if (json === undefined) return undefined;
+  const secret = ClusterSecret.fromRecord(json['secret']);
+  if (!isRecord(json) || secret === undefined) {
+    throw new KvorumError(
+      'CORRUPT',
+      `${recordPath} is corrupt: restore the data directory, or replace the member`,
+    );
+  }
+  const { state, formation: bootstrap, memberId, members, admits } = json;
+  return {
+    state,
+    formation: bootstrap,
+    secret,
+    namesPair: json.namesPair === true,
+    ...(memberId === undefined ? {} : { memberId }),
+    ...(admits === undefined ? {} : { admits }),
+    ...(members === undefined
+      ? {}
+      : { members: { index: members.index, payload: new Uint8Array(Buffer.from(members.payload, 'hex')) } }),
+  };
+}
+
+/** Replaces the record atomically and durably. */
+export function writeClusterRecord(disk: Disk, record: ClusterRecord): void {
+  const { members } = record;
+  const fields = {
+    ...record,
+    secret: record.secret.forRecord(),
+    members: members && { index: members.index, payload: toHex(members.payload) },
+  };
+  writeJsonFile(disk, recordPath, recordFormatVersion, fields);
+}
+
+function isRecord(
+  json: Readonly<Record<string, unknown>>,
+): json is Readonly<Record<string, unknown>> &
+  Omit<ClusterRecord, 'secret' | 'members'> & { members?: { index: LogIndex; payload: string } } {
+  if (json['state'] !== 'forming' && json['state'] !== 'formed') return false;
+  const bootstrap = json['formation'] as Partial<BootstrapRecord> | null | undefined;
+  if (typeof bootstrap !== 'object' || bootstrap === null || typeof bootstrap.clusterId !== 'string')
+    return false;
+  if (!Array.isArray(bootstrap.members) || bootstrap.members.length === 0) return false;
+  if (!Number.isSafeInteger(bootstrap.formatLevel)) return false;
+  if (!isMembers(json['members']) || !isOptionalId(json['memberId'])) return false;
+  const { admits = [] } = json;
+  if (!Array.isArray(admits) || !admits.every((id) => id !== undefined && isOptionalId(id))) return false;
+  return bootstrap.members.every(
+    (member: unknown) =>
+      typeof member === 'object' &&
+      member !== null &&
+      ['nodeId', 'instanceId', 'address'].every(
+        (field) => typeof (member as Record<string, unknown>)[field] === 'string',
+      ) &&
+      isNodeId((member as FoundingMember).nodeId),
+  );
+}
+
+function isOptionalId(given: unknown): boolean {
+  return given === undefined || (typeof given === 'string' && isNodeId(given));
+}
+
+function isMembers(given: unknown): boolean {
+  if (given === undefined) return true;
+  if (typeof given !== 'object' || given === null) return false;
+  const { index, payload } = given as Readonly<Record<string, unknown>>;
+  return Number.isSafeInteger(index) && typeof payload === 'string' && /^([0-9a-f]{2})+$/.test(payload);
+}

@@ -1,0 +1,108 @@
+// Bootstraps a cluster from empty nodes, exactly once. The node with the smallest id does it, and only while
+// every member in the cluster file reports at its own address that it is empty too. The others wait for a
+// bootstrapped node to send them the configuration. The initial format level is the highest that all members
+// support. Until then a node has no log, term or vote.
+//
+// No shared secret exists yet, so trust rests on the addresses in the cluster file. A node counts as empty
+// only if it responds at its address. The bootstrap configuration and the cluster secret are sent only to
+// that address, and accepted only from a peer that echoes a nonce sent to its own address
+// (server/peers/peers.ts).
+
+import { assert } from '../../base/assert.js';
+import type { NodeId } from '../../base/env.js';
+import type { KvorumError } from '../../base/errors.js';
+import { formatLevels } from '../../kv/format-level.js';
+import { decodeBootstrap } from '../../wire/commands/entry-codec.js';
+import { decodeMembers } from '../../wire/commands/members.js';
+import type { PeerBootstrap, PeerHello } from '../../wire/peers/frames.js';
+import { ClusterSecret } from '../peers/secret.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Membership } from '../cluster/cluster-record.js';
+import { checkBootstrap, type LocalIdentity } from '../cluster/identity.js';
+
+export interface BootstrapperOptions {
+  readonly own: LocalIdentity;
+  readonly view: ClusterView;
+  newClusterId(): string;
+  newSecret(): ClusterSecret;
+}
+
+/** `join`: persist this membership. `stop`: stop the node with this error. `wait`: nothing to do yet. */
+export type BootstrapStep =
+  | { readonly kind: 'join'; readonly membership: Membership }
+  | { readonly kind: 'stop'; readonly error: KvorumError }
+  | { readonly kind: 'wait' };
+
+interface EmptyPeer {
+  readonly instanceId: string;
+  readonly formatLevelMax: number;
+}
+
+export class Bootstrapper {
+  private readonly options: BootstrapperOptions;
+  private readonly emptyPeers = new Map<NodeId, EmptyPeer>();
+
+  constructor(options: BootstrapperOptions) {
+    this.options = options;
+  }
+
+  /** Members that have not responded yet. */
+  get missing(): NodeId[] {
+    const { own } = this.options;
+    return own.memberIds.filter((nodeId) => nodeId !== own.nodeId && !this.emptyPeers.has(nodeId));
+  }
+
+  /** The first step, before any peer has responded. A single-node cluster bootstraps immediately. */
+  begin(): BootstrapStep {
+    return this.bootstrapIfComplete();
+  }
+
+  /** The peer reported at its address that it is empty. */
+  peerEmpty({ nodeId, instanceId, formatLevelMax }: PeerHello): BootstrapStep {
+    if (instanceId === undefined) return { kind: 'wait' };
+    this.emptyPeers.set(nodeId, { instanceId, formatLevelMax });
+    return this.bootstrapIfComplete();
+  }
+
+  /** The peer disconnected. It may return wiped, or as a member of a cluster. */
+  peerGone(peer: NodeId): void {
+    this.emptyPeers.delete(peer);
+  }
+
+  /**
+   * A member sent this node its membership. Throws if the frame cannot be decoded, which counts as an error
+   * of the link.
+   */
+  receiveMembership(nodeId: NodeId, frame: PeerBootstrap): BootstrapStep {
+    const { own } = this.options;
+    const bootstrap = decodeBootstrap(frame.formation);
+    const { formatLevel, members: payload, membersIndex: index = 0 } = frame;
+    const members = payload && { index, payload: new Uint8Array(payload) };
+    const known = payload === undefined ? bootstrap : decodeMembers(payload);
+    const error = checkBootstrap(own, known, {
+      nodeId,
+      formatLevel: Math.max(formatLevel, bootstrap.formatLevel),
+    });
+    if (error !== undefined) return { kind: 'stop', error };
+    const membership = { formation: bootstrap, secret: new ClusterSecret(frame.secret) };
+    return {
+      kind: 'join',
+      membership: members === undefined ? membership : { ...membership, memberId: own.nodeId, members },
+    };
+  }
+
+  private bootstrapIfComplete(): BootstrapStep {
+    const { own, view } = this.options;
+    if (own.nodeId !== own.memberIds[0] || this.missing.length > 0) return { kind: 'wait' };
+    const members = own.memberIds.map((nodeId) => ({
+      nodeId,
+      instanceId: nodeId === own.nodeId ? own.instanceId : (this.emptyPeers.get(nodeId)?.instanceId ?? ''),
+      address: view.addressOf(nodeId) ?? '',
+    }));
+    const peerEmpty = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
+    const formatLevel = Math.min(own.formatLevelMax, ...peerEmpty);
+    assert(formatLevel >= formatLevels.min, `cannot bootstrap at format level ${formatLevel}`);
+    const bootstrap = { clusterId: this.options.newClusterId(), members, formatLevel };
+    return { kind: 'join', membership: { formation: bootstrap, secret: this.options.newSecret() } };
+  }
+}

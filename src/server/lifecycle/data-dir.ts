@@ -1,0 +1,287 @@
+// Reads and initializes a node's data directory: its identity, its cluster record, the store and log in use,
+// and the log itself. The order of the writes (cluster/cluster-record.ts) makes every crash during
+// bootstrap recognizable; in any other state the node stops. All functions are synchronous.
+
+import type { Disk, NodeId, Report } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { termMax } from '../../base/term-limit.js';
+import { checkKnownLevel, type Software } from '../../kv/format-level.js';
+import type { StateMachine } from '../../kv/state-machine.js';
+import type { RecoveredState } from '../../raft/types.js';
+import {
+  clearLog,
+  firstCurrent,
+  nextLogName,
+  readCurrent,
+  writeCurrent,
+  type Current,
+} from '../../storage/data-dir/current.js';
+import {
+  clearCorruptionMarker,
+  corruptionMarkerPath,
+  readCorruptionMarker,
+  type Corruption,
+  type CorruptionMarker,
+  type DivergedHistory,
+} from '../../storage/data-dir/corruption-marker.js';
+import { openDataDirectory } from '../../storage/data-dir/identity.js';
+import { removeSpares } from '../../storage/wal/spares.js';
+import { createWal, openWal, walExists, type LogBase, type Wal } from '../../storage/wal/wal.js';
+import { encodeBootstrap, type BootstrapRecord } from '../../wire/commands/entry-codec.js';
+import { decodeMembers } from '../../wire/commands/members.js';
+import {
+  readClusterRecord,
+  writeClusterRecord,
+  type ClusterRecord,
+  type Membership,
+} from '../cluster/cluster-record.js';
+import type { Member } from '../../wire/clients/responses.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { Diverged } from '../replica/divergence.js';
+import { checkLogLevels } from '../replica/entry-checks.js';
+import type { NodeEvent, ServerEnv } from '../events.js';
+import { spareSegmentsMaxOf } from '../resources/log-retention.js';
+
+/** The metadata of the data directory, without the store and the log. */
+export interface DataDirMetadata {
+  readonly instanceId: string;
+  /** Absent for a node that was never part of a cluster. */
+  readonly record: ClusterRecord | undefined;
+  readonly current: Current;
+  /** Corruption recorded by an earlier process of this node. */
+  readonly damage: Corruption | undefined;
+}
+
+/** A member's log, opened. */
+export interface OpenedLog {
+  readonly wal: Wal;
+  readonly recovered: RecoveredState;
+}
+
+export interface BootOptions {
+  readonly env: ServerEnv;
+  /** The member id. */
+  readonly nodeId: NodeId;
+  /** The name in the data directory, if it differs from `nodeId`. A name is never reused as an id. */
+  readonly name?: string | undefined;
+  readonly config: NodeConfig;
+  readonly software: Software;
+  onFailure(error: Error): void;
+}
+
+/** The term of entry 1. Elections begin in the next term. */
+export const bootstrapTerm = 1;
+
+/**
+ * Reads the node's identity and the names of the store and log in use, and removes the remains of an unused
+ * log. Throws `IDENTITY` (the directory belongs to another node or cluster), `FORMAT` (the software is too
+ * old), `DIVERGED`, `CORRUPT` or `DISK`.
+ */
+export function openDataDir({ env, nodeId, name = nodeId, software }: BootOptions): DataDirMetadata {
+  const { disk, entropy } = env;
+  const { instanceId } = openDataDirectory({ disk, nodeId: name, entropy });
+  const record = readClusterRecord(disk);
+  const isFounder = record?.formation.members.some((member) => member.instanceId === instanceId);
+  if (record !== undefined && record.memberId === undefined && isFounder === false) {
+    throw new KvorumError(
+      'CORRUPT',
+      'identity.json and cluster.json belong to different nodes: restore the data directory, or replace the member',
+    );
+  }
+  if (record !== undefined) {
+    checkKnownLevel(record.formation.formatLevel, software, 'the cluster was bootstrapped at');
+  }
+  const inUse = readCurrent(disk);
+  // A guess would remove the other log, which may be the one that peers rely on.
+  if (inUse === undefined && record?.namesPair === true)
+    throw missingError('current.json', 'cluster.json', undefined);
+  const current = inUse ?? firstCurrent;
+  const marker = readCorruptionMarker(disk, current);
+  if (marker === undefined) clearCorruptionMarker(disk);
+  const corruption = markedCorruption(disk, current, marker);
+  clearLog(disk, nextLogName(current));
+  // This cannot wait until the log is opened: the store opens first, and on a full disk it needs the space of
+  // the spare segments.
+  removeSpares(disk, current.log);
+  return { instanceId, record, current, damage: corruption };
+}
+
+/** A member whose history diverged does not start until the operator has chosen which history to keep. */
+function markedCorruption(
+  disk: Disk,
+  current: Current,
+  marker: CorruptionMarker | undefined,
+): Corruption | undefined {
+  if (marker?.what !== 'history') return marker;
+  if (walExists(disk, current.log)) throw divergedError(marker);
+  const message = `its log had diverged from the other members and was removed`;
+  return { what: 'store', name: current.store, message };
+}
+
+function divergedError({ name, message }: DivergedHistory): KvorumError {
+  return new KvorumError(
+    'DIVERGED',
+    `this node cannot start because its log has diverged: ${message}; then remove its directory ${name} to copy the other members' data, or remove the file ${corruptionMarkerPath} to keep its own data once the other members have it again`,
+    {
+      details: { diverged: 'history' satisfies Diverged },
+    },
+  );
+}
+
+/**
+ * Opens the log of a node that is a member or was becoming one; returns `undefined` for any other node. The
+ * state machine must be loaded, because the log must reach its applied index. Throws as `openWal` does, and
+ * `CORRUPT` if part of the data directory is missing.
+ */
+export function openDataDirLog(
+  options: BootOptions,
+  { record, current }: DataDirMetadata,
+  stateMachine: StateMachine,
+): OpenedLog | undefined {
+  const hasLog = walExists(options.env.disk, current.log);
+  if (record === undefined) {
+    if (hasLog || stateMachine.appliedIndex > 0)
+      throw missingError('cluster.json', 'the log or the store', undefined);
+    return undefined;
+  }
+  if (record.state === 'forming') {
+    return finishBootstrap(options, record, current, stateMachine, hasLog);
+  }
+  if (!hasLog) throw missingError('the log', 'cluster.json', current.log);
+  return openLog(options, record.formation, current, stateMachine.appliedIndex);
+}
+
+/** Durably initializes an empty node's data directory as that of a member. */
+export function bootstrapOnDisk(
+  options: BootOptions,
+  membership: Membership,
+  current: Current,
+  stateMachine: StateMachine,
+): OpenedLog {
+  writeClusterRecord(options.env.disk, { state: 'forming', ...membership });
+  return finishBootstrap(options, membership, current, stateMachine, false);
+}
+
+/**
+ * Durably creates the log that will replace the current one, without switching to it. Without a `base` it
+ * begins with the bootstrap entry.
+ */
+export function makeNextLog(
+  options: BootOptions,
+  bootstrap: BootstrapRecord,
+  current: Current,
+  hardState: RecoveredState['hardState'],
+  base: LogBase | undefined,
+): string {
+  const directory = nextLogName(current);
+  clearLog(options.env.disk, directory);
+  const entries = base === undefined ? [bootstrapEntry(bootstrap)] : [];
+  createWal(segmentOptions(options, bootstrap, directory), { hardState, entries }, base);
+  return directory;
+}
+
+/** Opens the log in use. Throws `FORMAT`, `CORRUPT`, `IDENTITY` or `DISK`. */
+export function openLog(
+  options: BootOptions,
+  bootstrap: BootstrapRecord,
+  { log: directory }: Current,
+  appliedIndexFloor: number,
+): OpenedLog {
+  const { env, config, software, onFailure } = options;
+  const { wal, recovered } = openWal({
+    ...segmentOptions(options, bootstrap, directory),
+    clock: env.clock,
+    timers: env.timers,
+    report: env.report,
+    quotaBytes: config.wal.quotaBytes,
+    spareSegmentsMax: spareSegmentsMaxOf(config),
+    recentEntriesBytesMax: config.raft.entryCacheBytesMax,
+    appliedIndexFloor,
+    onFailure,
+  });
+  const { currentTerm } = recovered.hardState;
+  if (currentTerm > termMax) {
+    // Treated as corruption, so the repair adopts the highest term that the peers know.
+    wal.close(() => undefined);
+    const message = `the log records term ${currentTerm}, which is above the maximum of ${termMax}`;
+    throw new KvorumError('CORRUPT', message, { details: { file: directory } });
+  }
+  checkLogLevels(recovered.log.recentEntries, software);
+  return { wal, recovered };
+}
+
+function finishBootstrap(
+  options: BootOptions,
+  membership: Membership,
+  current: Current,
+  stateMachine: StateMachine,
+  hasLog: boolean,
+): OpenedLog {
+  const { formation: bootstrap } = membership;
+  if (!hasLog) {
+    // After a restore the log begins after the store's applied index and has no bootstrap entry.
+    const { appliedIndex: index, appliedTerm: term } = stateMachine;
+    const base = index > 0 ? { index, term } : undefined;
+    const currentTerm = Math.max(bootstrapTerm, term);
+    createWal(
+      segmentOptions(options, bootstrap, current.log),
+      {
+        hardState: { currentTerm, votedFor: undefined, commitIndex: base?.index ?? 1 },
+        entries: base === undefined ? [bootstrapEntry(bootstrap)] : [],
+      },
+      base,
+    );
+  }
+  // Opening syncs the log, which an earlier process may have left only in the page cache. The `formed`
+  // record, after which a missing log counts as lost, must be written after that.
+  const opened = openLog(options, bootstrap, current, stateMachine.appliedIndex);
+  try {
+    writeCurrent(options.env.disk, current);
+    writeClusterRecord(options.env.disk, { ...membership, state: 'formed', namesPair: true });
+  } catch (error) {
+    opened.wal.close(() => undefined);
+    throw error;
+  }
+  return opened;
+}
+
+function bootstrapEntry(bootstrap: BootstrapRecord): RecoveredState['log']['recentEntries'][number] {
+  return { index: 1, term: bootstrapTerm, kind: 'configuration', payload: encodeBootstrap(bootstrap) };
+}
+
+function segmentOptions(
+  { env, nodeId, name = nodeId, config }: BootOptions,
+  { clusterId }: BootstrapRecord,
+  directory: string,
+): Parameters<typeof createWal>[0] {
+  const { disk, entropy } = env;
+  return { disk, directory, entropy, clusterId, nodeId: name, segmentBytes: config.wal.segmentBytes };
+}
+
+/** `file` is set if peers can repair the missing part. */
+function missingError(what: string, present: string, file: string | undefined): KvorumError {
+  const message = `${what} is missing from the data directory although ${present} exists`;
+  const advice = file === undefined ? ': restore the data directory, or replace the member' : '';
+  return new KvorumError('CORRUPT', message + advice, { details: { file } });
+}
+
+/**
+ * Reports where the cluster file differs from the recorded membership. After bootstrap the file only supplies
+ * addresses, but it should still list the members.
+ */
+export function reportDifferences(
+  report: Report<NodeEvent>,
+  file: readonly Member[],
+  { formation: bootstrap, members, admits }: Pick<ClusterRecord, 'formation' | 'members' | 'admits'>,
+): void {
+  const known = members === undefined ? bootstrap : decodeMembers(members.payload);
+  for (const { nodeId, address } of file) {
+    const member = known.members.find((candidate) => candidate.nodeId === nodeId);
+    if (member === undefined) {
+      if (admits?.includes(nodeId) === true) continue;
+      report({ kind: 'fileListsNoMember', nodeId });
+    } else if (member.address !== address) {
+      report({ kind: 'fileMovesMember', nodeId, file: address, formed: member.address });
+    }
+  }
+}

@@ -1,0 +1,70 @@
+// Builds this node's handshake messages for peers and clients.
+
+import { encodeBootstrap } from '../../wire/commands/entry-codec.js';
+import type { ServerHello } from '../../wire/clients/responses.js';
+import type { PeerBootstrap } from '../../wire/peers/frames.js';
+import type { PeerClaim } from '../../wire/peers/auth-transcript.js';
+import { ownVersions } from '../../wire/versions.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Membership } from '../cluster/cluster-record.js';
+import type { LocalIdentity } from '../cluster/identity.js';
+import type { LocalPeerIdentity } from '../peers/local-identity.js';
+import { formatLevelOf, type Running } from './state.js';
+
+/** The handshake identity of a node that belongs to no cluster yet. */
+export function emptyIdentity({
+  nodeId,
+  instanceId,
+  memberIds,
+  formatLevelMax,
+}: LocalIdentity): LocalPeerIdentity {
+  return { kind: 'unformed', nodeId, formatLevelMax, instanceId, memberIds };
+}
+
+export function memberIdentity(
+  { nodeId, incarnation, formatLevelMax }: LocalIdentity,
+  { formation: bootstrap, secret }: Membership,
+  claim: Omit<PeerClaim, 'incarnation'>,
+): LocalPeerIdentity {
+  return {
+    kind: 'member',
+    nodeId,
+    formatLevelMax,
+    formation: bootstrap,
+    secret,
+    claim: { incarnation, ...claim },
+  };
+}
+
+/** The frame that gives an empty member its membership. `echoes` is described in `PeerBootstrap`. */
+export function bootstrapFrame(
+  { formation: bootstrap, secret }: Membership,
+  formatLevel: number,
+  echoes: readonly Uint8Array[],
+  claim: ClusterView['claim'],
+): PeerBootstrap {
+  const bytes = encodeBootstrap(bootstrap);
+  const members = claim && { members: claim.members, membersIndex: claim.membersIndex };
+  return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel, echoes, ...members };
+}
+
+/** `view` supplies the members' current addresses. */
+export function serverHelloOf(view: ClusterView, running: Running): ServerHello {
+  const { own, formation: bootstrap, replica, opened } = running;
+  const { compactedRevision } = opened.stateMachine;
+  const { earlierIds } = bootstrap;
+  const { leaderId, currentTerm: term } = replica.raft;
+  return {
+    kind: 'hello',
+    ...ownVersions,
+    formatLevelMax: own.formatLevelMax,
+    formatLevel: formatLevelOf(running),
+    clusterId: bootstrap.clusterId,
+    ...(earlierIds === undefined ? {} : { earlierIds, compactedRevision }),
+    nodeId: own.nodeId,
+    members: view.serving,
+    leaderId,
+    term,
+    clusterTimeMs: replica.clusterTimeMs,
+  };
+}

@@ -1,0 +1,80 @@
+// Reads a node's identity and address from its data directory before it starts, so that a node that has
+// joined can restart from the directory alone. Also joins a node to an existing cluster. Joining requires the
+// directory lock; reading does not.
+
+import type { Disk, Entropy, NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
+import { openDataDirectory, identityOf } from '../../storage/data-dir/identity.js';
+import { walExists } from '../../storage/wal/wal.js';
+import { decodeMembers, membersOf, type MemberRole } from '../../wire/commands/members.js';
+import type { JoinResponse } from '../../wire/clients/responses.js';
+import { JoinHandshake, type JoiningNode } from '../members/join-handshake.js';
+import type { JoinToken } from '../members/token.js';
+import { readClusterRecord, writeClusterRecord, type ClusterRecord } from '../cluster/cluster-record.js';
+
+export interface LocalMember {
+  /** The node's name. */
+  readonly name: string;
+  /** The member id, usually equal to `name`. */
+  readonly nodeId: NodeId;
+  /** The node's address as of the last membership change. */
+  readonly address: string | undefined;
+  /** A configuration entry set `address`, so it overrides the cluster file. */
+  readonly isMoved: boolean;
+  /** Its role and the member that it is to replace, as of that change. */
+  readonly role: MemberRole | undefined;
+  readonly replaces: NodeId | undefined;
+  readonly record: ClusterRecord;
+}
+
+/** Returns `undefined` if the node belongs to no cluster yet. Throws `CORRUPT`, `FORMAT` or `DISK`. */
+export function readLocalMember(disk: Disk): LocalMember | undefined {
+  // Read first: a directory without an identity is not a data directory, and its `cluster.json` may be a
+  // cluster file.
+  const identity = identityOf(disk);
+  const record = identity && readClusterRecord(disk);
+  if (record === undefined || identity === undefined) return undefined;
+  const { memberId: nodeId = identity.nodeId, members } = record;
+  const all = members === undefined ? membersOf(record.formation) : decodeMembers(members.payload);
+  const member = all.members.find((one) => one.nodeId === nodeId);
+  const isMoved = member?.isMoved === true;
+  const { address, role, replaces } = member ?? {};
+  return { name: identity.nodeId, nodeId, address, isMoved, role, replaces, record };
+}
+
+export interface JoinOptions {
+  readonly token: JoinToken;
+  /** Join as a permanent non-voter. */
+  readonly isLearner: boolean;
+  readonly replaces: NodeId | undefined;
+  /** Sends the join request to the leader and resolves with its response. */
+  ask(request: JoinHandshake['request']): Promise<Pick<JoinResponse, 'publicKey' | 'sealed'>>;
+  /** Called with the member id once the node has joined. The id is its name unless that was used before. */
+  joined(nodeId: NodeId): void;
+}
+
+/**
+ * Joins the node to an existing cluster; the membership is durable when the promise resolves. After a crash
+ * the request can be repeated and gets the same response. Rejects with the cluster's error, or with `CORRUPT`
+ * if the directory still holds another node's log.
+ */
+export async function joinCluster(
+  { disk, entropy, name }: { readonly disk: Disk; readonly entropy: Entropy; readonly name: string },
+  own: Pick<JoiningNode, 'address' | 'formatLevelMax'>,
+  { token, isLearner, replaces, ask, joined }: JoinOptions,
+): Promise<void> {
+  // A new member must not inherit the votes and entries of an earlier one.
+  if (walExists(disk, (readCurrent(disk) ?? firstCurrent).log)) {
+    throw new KvorumError(
+      'CORRUPT',
+      'the data directory has a log but no cluster.json: restore that file, or remove the data directory and join again',
+    );
+  }
+  // The name may have changed since an earlier attempt that found it taken.
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name, isFree: true });
+  const handshake = new JoinHandshake({ name, instanceId, ...own, isLearner, replaces }, token, entropy);
+  const membership = handshake.open(await ask(handshake.request));
+  writeClusterRecord(disk, { state: 'forming', ...membership });
+  joined(membership.memberId ?? name);
+}

@@ -1,0 +1,584 @@
+// Drives the node's lifecycle: opens the data directory, bootstraps the cluster, waits for peers before
+// repairing corruption, and replaces the replica when a snapshot is installed. All lifecycle state
+// transitions (state.ts) happen here. One file names the store and log in use (storage/data-dir/current.ts).
+// Any error thrown here stops the node, which must not serve from a state it does not understand.
+
+import { assert, assertNever } from '../../base/assert.js';
+import { toHex } from '../../base/bytes.js';
+import type { NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { memberChangesLevel, type Software } from '../../kv/format-level.js';
+import type { Stores } from '../../kv/store.js';
+import { clearLog, firstCurrent, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
+import {
+  corruptionMarkerOf,
+  readCorruptionMarker,
+  writeCorruptionMarker,
+} from '../../storage/data-dir/corruption-marker.js';
+import { isNoSpace } from '../../storage/disk/no-space.js';
+import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
+import type { ServerHello } from '../../wire/clients/responses.js';
+import type { NodeStatus } from '../../wire/clients/status.js';
+import type { PeerBootstrap, PeerHello, PeerRejection } from '../../wire/peers/frames.js';
+import {
+  bootstrapOnDisk,
+  openDataDir,
+  reportDifferences,
+  type DataDirMetadata,
+  type OpenedLog,
+} from './data-dir.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Contain } from '../error-boundary.js';
+import type { ServerEnv } from '../events.js';
+import type { Clients } from '../api/websocket.js';
+import { Bootstrapper, type BootstrapStep } from './bootstrap.js';
+import { bootstrapFrame, memberIdentity, serverHelloOf, emptyIdentity } from './hello.js';
+import type { MembersAt } from '../cluster/cluster-record.js';
+import {
+  outdatedBy,
+  checkPeerLevel,
+  checkPeer,
+  removedRejection,
+  fatalErrorOf,
+  type LocalIdentity,
+} from '../cluster/identity.js';
+import { Installer, noSpacePauseMs } from './install.js';
+import type { NodeConfig } from '../config/node-config.js';
+import { ClusterRecordWriter } from './record-writer.js';
+import {
+  openStorage,
+  removeUnusedStores,
+  type OpenedStorage,
+  type OpenedStore,
+  type StorageOptions,
+} from './storage.js';
+import type { LocalPeerIdentity, AuthenticatedPeer } from '../peers/local-identity.js';
+import type { Peers } from '../peers/peers.js';
+import { ClusterSecret } from '../peers/secret.js';
+import { statusOf } from './status.js';
+import { repairStorage, unrepairable, type NewStorage } from './repair.js';
+import { RecoveryWait } from './recovery-wait.js';
+import { PendingSwaps } from './pending-swaps.js';
+import type { ExpectedNode } from '../members/auto-promotion.js';
+import { Replica, type ReplicaOptions } from '../replica/replica.js';
+import { reportCatchingUp, sentThrough } from '../snapshots/stats.js';
+import {
+  formatLevelOf,
+  bootstrapOf,
+  storeOf,
+  type Bootstrapping,
+  type Recovering,
+  type Running,
+  type LifecycleState,
+} from './state.js';
+
+export interface LifecycleOptions {
+  /**
+   * Disk, timers and stores are wrapped in the error boundary: an error thrown in their callbacks stops the
+   * node.
+   */
+  readonly env: ServerEnv;
+  readonly stores: Stores;
+  readonly nodeId: NodeId;
+  /** The name in the data directory, if it differs from `nodeId`. */
+  readonly name?: string | undefined;
+  readonly view: ClusterView;
+  readonly config: NodeConfig;
+  /** The formats that this build supports. */
+  readonly software: Software;
+  readonly version: string;
+  readonly pid: number;
+  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
+  readonly trouble: () => string;
+  readonly clients: Pick<Clients, 'notifyLeader' | 'resendHello' | 'closeAll'>;
+  readonly peers: Peers;
+  /** Called for each new replica. */
+  readonly createServices: ReplicaOptions['createServices'];
+  /** A node that the cluster expects to join has connected. Called only while a replica runs. */
+  expectMember(node: ExpectedNode): void;
+  fail(error: Error): void;
+  wake(): void;
+  /** The set of peers or their addresses may have changed. */
+  membersChanged(): void;
+  /** The error boundary: an error thrown by the callback stops the node. */
+  readonly contain: Contain;
+}
+
+const missingMembersReportMs = 5_000;
+const idBytes = 16;
+
+export class Lifecycle {
+  private readonly options: LifecycleOptions;
+  private readonly env: ServerEnv;
+  private readonly disk: StorageOptions;
+  private readonly swaps = new PendingSwaps();
+  private currentState: LifecycleState = { kind: 'opening', current: firstCurrent };
+  private generationCount = 0;
+  private readonly record: ClusterRecordWriter;
+
+  constructor(options: LifecycleOptions) {
+    this.options = options;
+    const { env, nodeId, name, config, software, stores } = options;
+    this.env = env;
+    const onFailure = (error: Error): void => options.fail(error);
+    this.disk = { env, nodeId, name, config, software, onFailure, stores };
+    const { disk, timers } = env;
+    this.record = new ClusterRecordWriter({ disk, timers, isEnding: () => this.swaps.isEnding });
+  }
+
+  get standing(): LifecycleState {
+    return this.currentState;
+  }
+
+  /** The lifecycle state if it is `running`; otherwise `undefined`. */
+  get running(): Running | undefined {
+    return this.currentState.kind === 'running' ? this.currentState : undefined;
+  }
+
+  /** How many times a snapshot or a repair has replaced the store and log in this process. */
+  get generation(): number {
+    return this.generationCount;
+  }
+
+  /** This node's local status. All callers get it from here. */
+  status(): NodeStatus {
+    return statusOf(this.options, this.currentState);
+  }
+
+  /** Opens the data directory and enters the matching state. Calls `opened` once peers may connect. */
+  open(opened: () => void): void {
+    const { nodeId, view } = this.options;
+    const directory = openDataDir(this.disk);
+    this.currentState = { kind: 'opening', current: directory.current };
+    const incarnation = toHex(this.env.entropy.bytes(idBytes));
+    const { formatLevelMax } = this.options.software;
+    const { memberIds } = view;
+    const own = { nodeId, instanceId: directory.instanceId, incarnation, formatLevelMax, memberIds };
+    removeUnusedStores(this.env, this.disk.stores, directory.current, () => {
+      openStorage(this.disk, directory, (error, found, current) => {
+        if (found === undefined)
+          throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
+        if (this.swaps.isEnding) return;
+        this.currentState = { kind: 'opening', current };
+        this.begin(own, { ...directory, current }, found);
+        opened();
+      });
+    });
+  }
+
+  /** Blocks new storage replacements and calls `done` once none is in progress. */
+  settle(done: () => void): void {
+    this.swaps.settle(done);
+  }
+
+  /** Stops the replica, closes its log and the store, then calls `done`. */
+  close(done: (error: Error | undefined) => void): void {
+    const opened = storeOf(this.currentState);
+    const closeStore = (error: Error | undefined): void => {
+      if (opened === undefined) done(error);
+      else opened.store.close((closeError) => done(error ?? closeError));
+    };
+    if (this.currentState.kind === 'running') this.currentState.replica.close(closeStore);
+    else closeStore(undefined);
+  }
+
+  /** Writes a corruption marker, because the next start might not detect the corruption by itself. */
+  markCorruption(error: Error): void {
+    const bootstrap = bootstrapOf(this.currentState);
+    const { current } = this.currentState;
+    const corruption = corruptionMarkerOf(error, current);
+    const isAlone = this.options.view.others.length === 0;
+    if (corruption === undefined || bootstrap === undefined || isAlone) return;
+    const { disk, report } = this.env;
+    try {
+      if (readCorruptionMarker(disk, current)?.message === corruption.message) return;
+      writeCorruptionMarker(disk, corruption);
+      report({ kind: 'damageNoted', damage: corruption });
+    } catch (problem) {
+      report({ kind: 'damageNotNoted', damage: corruption, error: (problem as Error).message });
+    }
+  }
+
+  // ---- handshakes with peers and clients
+
+  /** This node's identity in peer handshakes. */
+  own(): LocalPeerIdentity {
+    const state = this.currentState;
+    switch (state.kind) {
+      case 'opening':
+        throw stillOpening();
+      case 'forming':
+        return emptyIdentity(state.own);
+      case 'recovering':
+        return this.localIdentity(state, undefined, true);
+      case 'running': {
+        const { currentTerm, isCatchingUp } = state.replica.raft;
+        return this.localIdentity(state, currentTerm, isCatchingUp);
+      }
+      default:
+        return assertNever(state);
+    }
+  }
+
+  /** `undefined` unless the node can serve requests. */
+  serverHello(): ServerHello | undefined {
+    const { running } = this;
+    if (running === undefined || running.replica.isHalted) return undefined;
+    return serverHelloOf(this.options.view, running);
+  }
+
+  /** Validates an unauthenticated hello (server/peers/peers.ts). */
+  checkHello(hello: PeerHello): PeerRejection | undefined {
+    const state = this.currentState;
+    if (state.kind === 'opening') throw stillOpening();
+    const { view } = this.options;
+    return checkPeer(state.own, bootstrapOf(state), hello, view);
+  }
+
+  /** Validates an authenticated member. */
+  checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined {
+    const state = this.memberState();
+    const { own } = state;
+    if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
+    // Older software would ignore membership changes and use the bootstrap configuration.
+    const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
+    const rejection = checkPeerLevel(own, Math.max(least, formatLevelOf(state)), peer);
+    if (rejection !== undefined) return rejection;
+    const error = outdatedBy(own, peer);
+    if (error === undefined) return undefined;
+    this.options.fail(error);
+    // Not `FORMAT`, which would stop the peer although its software is new enough.
+    return { kind: 'refusal', code: 'PROTOCOL', message: error.message };
+  }
+
+  /** A member has authenticated, so its claims are current. */
+  peerAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void {
+    const state = this.memberState();
+    this.options.contain(() => {
+      const { nodeId, members, membersIndex = 0, areMembersDecided = false } = peer;
+      const claim = members && { members, membersIndex, areMembersDecided };
+      if (this.options.view.recordClaim(nodeId, claim)) this.options.membersChanged();
+      if (hasLost) {
+        this.env.report({ kind: 'peerReset', peer: peer.nodeId });
+        if (state.kind === 'running') state.replica.peerReset(peer.nodeId);
+      }
+      if (state.kind === 'recovering') state.wait.record(peer);
+    });
+  }
+
+  /** While this node is empty, a peer reported at its address that it is empty too. */
+  peerEmpty(hello: PeerHello): void {
+    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.peerEmpty(hello));
+  }
+
+  peerEmptyGone(peer: NodeId): void {
+    if (this.currentState.kind === 'forming') this.currentState.bootstrapper.peerGone(peer);
+  }
+
+  /** The node at a member's address rejected this empty node. */
+  rejected(rejection: PeerRejection): void {
+    this.whileBootstrapping(() => {
+      const error = fatalErrorOf(rejection);
+      return error === undefined ? { kind: 'wait' } : { kind: 'stop', error };
+    });
+  }
+
+  /** A member sent this empty node its membership. */
+  receiveMembership(peer: NodeId, frame: PeerBootstrap): void {
+    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.receiveMembership(peer, frame));
+  }
+
+  /**
+   * The membership frame for an empty peer that is a founding member or has been added since. A peer that may
+   * join but has not been added yet is queued for that, and gets `undefined`.
+   */
+  bootstrapFrameFor(
+    peer: NodeId,
+    instanceId: string,
+    echoes: readonly Uint8Array[],
+  ): PeerBootstrap | undefined {
+    const state = this.memberState();
+    const { view } = this.options;
+    const level = formatLevelOf(state);
+    if (state.formation.members.some((member) => member.instanceId === instanceId)) {
+      return bootstrapFrame(this.record.membership, level, echoes, undefined);
+    }
+    if (view.hasApplied(instanceId)) {
+      // The peer persists this membership and can never roll it back, so it must be committed.
+      if (view.claim?.areMembersDecided !== true) return undefined;
+      return bootstrapFrame(this.record.membership, level, echoes, view.claim);
+    }
+    const address = view.addressOf(peer);
+    if (state.kind === 'running' && address !== undefined) {
+      this.options.expectMember({ name: peer, instanceId, address });
+    }
+    return undefined;
+  }
+
+  private whileBootstrapping(next: (forming: Bootstrapping) => BootstrapStep): void {
+    const forming = this.currentState;
+    if (forming.kind !== 'forming') return;
+    const step = next(forming);
+    // A bootstrap failure must stop this node, not just close the link that triggered it.
+    this.options.contain(() => this.takeBootstrapStep(forming, step));
+  }
+
+  private memberState(): Recovering | Running {
+    const { currentState } = this;
+    assert(
+      currentState.kind === 'recovering' || currentState.kind === 'running',
+      `expected a member, but the lifecycle state is ${currentState.kind}`,
+    );
+    return currentState;
+  }
+
+  private localIdentity(
+    state: Recovering | Running,
+    currentTerm: number | undefined,
+    catchingUp: boolean,
+  ): LocalPeerIdentity {
+    const { claim: members } = this.options.view;
+    const claim = { formatLevel: formatLevelOf(state), currentTerm, catchingUp, ...members };
+    return memberIdentity(state.own, this.record.membership, claim);
+  }
+
+  // ---- from the data directory to a running replica
+
+  private begin(own: LocalIdentity, { record, current }: DataDirMetadata, found: OpenedStorage): void {
+    const bootstrap = record?.formation;
+    if (record !== undefined) this.record.begin(record);
+    // A node that has just joined has only this record to find its peers.
+    this.useRecordedMembers(record?.members);
+    this.options.view.admit(record?.admits ?? []);
+    if (record !== undefined) reportDifferences(this.env.report, this.options.view.members, record);
+    if (found.kind === 'damaged') this.recover(own, bootstrap, found);
+    else if (bootstrap === undefined || found.log === undefined) this.beginBootstrap(own, found.opened);
+    else this.run(own, bootstrap, { current, opened: found.opened, log: found.log });
+  }
+
+  private useRecordedMembers(noted: MembersAt | undefined): void {
+    const { view, nodeId } = this.options;
+    if (noted === undefined) return;
+    view.recordClaim(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
+  }
+
+  private beginBootstrap(own: LocalIdentity, opened: OpenedStore): void {
+    const { current } = this.currentState;
+    const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
+    const newSecret = (): ClusterSecret => ClusterSecret.draw(this.env.entropy);
+    const firstStart = new Bootstrapper({ own, view: this.options.view, newClusterId, newSecret });
+    const forming: Bootstrapping = { kind: 'forming', own, current, opened, bootstrapper: firstStart };
+    this.currentState = forming;
+    this.takeBootstrapStep(forming, firstStart.begin());
+    this.reportMissingMembers(forming);
+  }
+
+  private takeBootstrapStep({ own, current, opened }: Bootstrapping, step: BootstrapStep): void {
+    if (this.swaps.isEnding) return;
+    switch (step.kind) {
+      case 'wait':
+        return;
+      case 'stop':
+        throw step.error;
+      case 'join': {
+        const { formation: bootstrap } = step.membership;
+        const log = bootstrapOnDisk(this.disk, step.membership, current, opened.stateMachine);
+        this.record.begin(step.membership);
+        this.useRecordedMembers(step.membership.members);
+        this.run(own, bootstrap, { current, opened, log });
+        // All handshakes presented this node as empty. Repeating them also announces the cluster to the
+        // peers.
+        this.options.peers.reconnectAll('the cluster is formed');
+        return;
+      }
+      default:
+        return assertNever(step);
+    }
+  }
+
+  private reportMissingMembers(forming: Bootstrapping): void {
+    this.env.timers.set(missingMembersReportMs, () => {
+      if (this.currentState !== forming) return;
+      const { missing } = forming.bootstrapper;
+      this.env.report({ kind: 'formingWaits', missing });
+      this.reportMissingMembers(forming);
+    });
+  }
+
+  private recover(
+    own: LocalIdentity,
+    bootstrap: BootstrapRecord | undefined,
+    { damage: corruption, opened }: Extract<OpenedStorage, { kind: 'damaged' }>,
+  ): void {
+    const { nodeId, view } = this.options;
+    if (bootstrap !== undefined) this.followKnownMembers(bootstrap, opened);
+    if (bootstrap === undefined || view.others.length === 0) {
+      throw unrepairable(corruption, bootstrap !== undefined);
+    }
+    const { report, timers } = this.env;
+    const { current } = this.currentState;
+    const rebuild = (floor: number): void => {
+      if (this.swaps.isEnding) return;
+      this.swaps.begin();
+      repairStorage(
+        this.disk,
+        { formation: bootstrap, current, damage: corruption, opened, floor },
+        (error, storage) => {
+          if (storage === undefined) {
+            if (!isNoSpace(error))
+              throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
+            report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
+            timers.set(noSpacePauseMs, () => rebuild(floor));
+            this.swaps.end(() => undefined);
+            return;
+          }
+          this.replaceStorage(own, bootstrap, storage, () => undefined);
+          // The earlier handshakes carried no term.
+          this.options.peers.reconnectAll('the damaged disk is replaced');
+        },
+      );
+    };
+    const hasStore = opened !== undefined;
+    const wait = new RecoveryWait({
+      ...{ nodeId, view, damage: corruption, hasStore, report, timers, rebuild },
+      repeatHandshakes: () =>
+        this.options.peers.closeInbound('this node waits to hear who the members are now'),
+    });
+    this.currentState = { kind: 'recovering', own, formation: bootstrap, current, opened, wait };
+  }
+
+  /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
+  private followKnownMembers(bootstrap: BootstrapRecord, opened: OpenedStore | undefined): void {
+    const { view } = this.options;
+    const stored = opened?.stateMachine.configuration;
+    const noted = this.record.membership.members;
+    const known = (stored?.index ?? 0) > (noted?.index ?? 0) ? stored : noted;
+    if (known !== undefined) view.apply(known);
+    view.follow(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
+  }
+
+  private run(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
+    const before = this.running;
+    const { current, opened, log } = storage;
+    const { peers } = this.options;
+    this.env.report({ kind: 'replicaStarted', clusterId: bootstrap.clusterId });
+    // A snapshot may have changed the membership.
+    const { configuration } = opened.stateMachine;
+    if (configuration !== undefined) this.record.update(configuration);
+    const replica = this.createReplica(bootstrap, current.catchingUp, opened, log);
+    const running: Running = {
+      kind: 'running',
+      own,
+      formation: bootstrap,
+      current,
+      opened,
+      wal: log.wal,
+      replica,
+      installer: before?.installer ?? this.createInstaller(),
+      isInstalling: false,
+      sentBefore: sentThrough(before),
+    };
+    this.currentState = running;
+    for (const { nodeId } of this.options.view.others) if (peers.isUp(nodeId)) replica.peerUp(nodeId);
+    reportCatchingUp(this.env, replica);
+  }
+
+  private createReplica(
+    bootstrap: BootstrapRecord,
+    isCatchingUp: boolean,
+    opened: OpenedStore,
+    { wal, recovered }: OpenedLog,
+  ): Replica {
+    const { nodeId, view, config, software, clients, peers } = this.options;
+    return new Replica({
+      env: this.env,
+      nodeId,
+      config,
+      software,
+      formation: bootstrap,
+      ...opened,
+      wal,
+      recovered,
+      clients,
+      peers,
+      view,
+      isCatchingUp,
+      createServices: this.options.createServices,
+      caughtUp: () => this.noteCaughtUp(),
+      membership: () => this.record.membership,
+      noteMembers: (members) => this.record.update(members),
+      membersChanged: () => this.options.membersChanged(),
+      markCorruption: (error) => this.markCorruption(error),
+      status: () => this.status(),
+      fail: (error) => this.options.fail(error),
+      wake: () => this.options.wake(),
+    });
+  }
+
+  private noteCaughtUp(): void {
+    const running = this.runningState();
+    const current = { ...running.current, catchingUp: false };
+    writeCurrent(this.env.disk, current);
+    running.current = current;
+    this.env.report({ kind: 'votesAgain' });
+    // New handshakes let the leader count this voter again in membership changes.
+    this.options.peers.reconnectAll('this node votes again');
+  }
+
+  // ---- replacing the store and the log
+
+  private createInstaller(): Installer {
+    const { peers, clients } = this.options;
+    return new Installer(this.disk, {
+      isEnding: () => this.swaps.isEnding,
+      running: () => this.runningState(),
+      send: (peer, frame) => peers.sendSnapshot(peer, frame),
+      begun: () => {
+        this.swaps.begin();
+        this.runningState().isInstalling = true;
+      },
+      endReplica: (done) => {
+        clients.closeAll('the node installs a snapshot');
+        this.close((error) => {
+          // Writes that failed on a full disk were never acknowledged, so nothing is lost.
+          const isLost = error !== undefined && !KvorumError.is(error, 'NO_SPACE');
+          done(error, isLost ? undefined : this.runningState().replica.hardState);
+        });
+      },
+      ended: (storage, released) => {
+        const running = this.runningState();
+        running.isInstalling = false;
+        if (storage === undefined) this.swaps.end(released);
+        else this.replaceStorage(running.own, running.formation, storage, released);
+      },
+    });
+  }
+
+  private runningState(): Running {
+    assert(
+      this.currentState.kind === 'running',
+      `expected a running replica, but the lifecycle state is ${this.currentState.kind}`,
+    );
+    return this.currentState;
+  }
+
+  /** Continues with a new store and log, removes the old ones, then calls `done`. */
+  private replaceStorage(
+    own: LocalIdentity,
+    bootstrap: BootstrapRecord,
+    storage: NewStorage,
+    done: () => void,
+  ): void {
+    this.generationCount++;
+    this.run(own, bootstrap, storage);
+    // The new store and log may hold configuration changes that this node never applied.
+    this.options.membersChanged();
+    // Cleared synchronously, because the next replacement creates its log there.
+    clearLog(this.env.disk, nextLogName(storage.current));
+    removeUnusedStores(this.env, this.disk.stores, storage.current, () => this.swaps.end(done));
+  }
+}
+
+function stillOpening(): KvorumError {
+  return new KvorumError('UNAVAILABLE', 'the node is still opening its data');
+}

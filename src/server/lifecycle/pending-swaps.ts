@@ -1,0 +1,32 @@
+// Counts the storage replacements in progress, including the removal of the old files. They can overlap: a
+// snapshot install may begin while a repair is still cleaning up. Shutdown waits for all of them and allows
+// no new one.
+
+export class PendingSwaps {
+  private count = 0;
+  private isOver = false;
+  private whenOver: (() => void) | undefined;
+
+  /** The node is stopping, so no replacement may begin. */
+  get isEnding(): boolean {
+    return this.isOver;
+  }
+
+  begin(): void {
+    this.count++;
+  }
+
+  /** Ends one replacement. `then` runs before a waiting shutdown continues. */
+  end(then: () => void): void {
+    this.count--;
+    then();
+    if (this.count === 0) this.whenOver?.();
+  }
+
+  /** Blocks new replacements and calls `done` once none is in progress. */
+  settle(done: () => void): void {
+    this.isOver = true;
+    if (this.count > 0) this.whenOver = done;
+    else done();
+  }
+}

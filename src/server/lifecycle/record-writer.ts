@@ -1,0 +1,58 @@
+// Keeps `cluster.json` (cluster/cluster-record.ts) up to date with the membership while the node runs. The
+// record is only needed for a start without a usable store, so it may lag: on a full disk the write is
+// retried later. It must never return to `forming`, or a lost log would go undetected.
+
+import type { Disk, Timers } from '../../base/env.js';
+import { defined } from '../../base/assert.js';
+import { isNoSpace } from '../../storage/disk/no-space.js';
+import { writeClusterRecord, type MembersAt, type Membership } from '../cluster/cluster-record.js';
+import { noSpacePauseMs } from './install.js';
+
+export interface ClusterRecordWriterOptions {
+  readonly disk: Disk;
+  readonly timers: Timers;
+  /** The node is stopping and must not write to its directory. */
+  isEnding(): boolean;
+}
+
+export class ClusterRecordWriter {
+  private readonly options: ClusterRecordWriterOptions;
+  private known: Membership | undefined;
+  private waitsForSpace = false;
+
+  constructor(options: ClusterRecordWriterOptions) {
+    this.options = options;
+  }
+
+  /** Only valid once the node belongs to a cluster. */
+  get membership(): Membership {
+    return defined(this.known, 'the cluster record');
+  }
+
+  /** Sets the membership that is already on disk. */
+  begin({ formation: bootstrap, secret, memberId, members, admits }: Membership): void {
+    this.known = { formation: bootstrap, secret, memberId, members, admits };
+  }
+
+  /** Records an applied configuration entry. */
+  update(members: MembersAt): void {
+    const { membership } = this;
+    if (members.index <= (membership.members?.index ?? 0)) return;
+    this.known = { ...membership, members };
+    if (!this.waitsForSpace) this.write();
+  }
+
+  private write(): void {
+    const { disk, timers, isEnding } = this.options;
+    try {
+      writeClusterRecord(disk, { ...this.membership, state: 'formed', namesPair: true });
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      this.waitsForSpace = true;
+      timers.set(noSpacePauseMs, () => {
+        this.waitsForSpace = false;
+        if (!isEnding()) this.write();
+      });
+    }
+  }
+}

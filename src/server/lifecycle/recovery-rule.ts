@@ -1,0 +1,84 @@
+// Decides when a member with a corrupt log or store may rejoin, and at which term. Pure.
+//
+// Such a member has forgotten its votes and the entries it acknowledged (for the entries, see
+// server/replica/repair-gate.ts). If one of its votes elected a leader, a majority has that term on disk, and
+// every majority intersects any half of the voters. So no such vote was for a term above the highest that
+// half of the voters know, and this node casts no vote in that term.
+//
+// A voter must wait for a response from every other voter. A non-voter needs only half of them, since every
+// leader was elected without it and it may be about to replace the missing member.
+
+import type { NodeId } from '../../base/env.js';
+import type { Term } from '../../raft/types.js';
+import type { AuthenticatedPeer } from '../peers/local-identity.js';
+
+/** What an authenticated member reported. */
+export type MemberReport = Pick<AuthenticatedPeer, 'nodeId' | 'currentTerm'> &
+  Partial<Pick<AuthenticatedPeer, 'catchingUp'>>;
+
+export interface RecoveryRuleOptions {
+  readonly nodeId: NodeId;
+  /**
+   * The voters as currently known: one list, or two in a joint configuration. The result may change, and
+   * former voters then no longer count.
+   */
+  voters(): readonly (readonly NodeId[])[];
+}
+
+/** `rebuild`: rejoin at term `floor`. `wait`: more members must respond. */
+export type RecoveryStep =
+  { readonly kind: 'rebuild'; readonly floor: Term } | { readonly kind: 'wait'; readonly missing: NodeId[] };
+
+export class RecoveryRule {
+  private readonly options: RecoveryRuleOptions;
+  /** The highest term reported by each member that has responded; `undefined` if it has lost its term. */
+  private readonly terms = new Map<NodeId, Term | undefined>();
+  /** Members whose log may lack the entry that makes this node a voter. */
+  private readonly catchingUp = new Set<NodeId>();
+
+  constructor(options: RecoveryRuleOptions) {
+    this.options = options;
+  }
+
+  /** The members whose response is still required. */
+  get missing(): NodeId[] {
+    const { nodeId, voters } = this.options;
+    const open = voters().filter((all) => all.includes(nodeId) || this.floorOf(all) === undefined);
+    return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.terms.has(id));
+  }
+
+  /** Members that responded without a term, because their disk is corrupt too. */
+  get damaged(): NodeId[] {
+    return [...this.terms].filter(([, term]) => term === undefined).map(([nodeId]) => nodeId);
+  }
+
+  /** Records what an authenticated member reported. */
+  record({ nodeId, currentTerm, catchingUp = false }: MemberReport): RecoveryStep {
+    if (nodeId === this.options.nodeId) return this.step();
+    if (catchingUp) this.catchingUp.add(nodeId);
+    else this.catchingUp.delete(nodeId);
+    // Keep the maximum: a reported term remains valid evidence even if the member loses it later.
+    const known = this.terms.get(nodeId);
+    this.terms.set(nodeId, currentTerm === undefined ? known : Math.max(currentTerm, known ?? 0));
+    return this.step();
+  }
+
+  private step(): RecoveryStep {
+    const { missing } = this;
+    const floors = this.options.voters().map((voters) => this.floorOf(voters));
+    const known = floors.filter((floor) => floor !== undefined);
+    if (missing.length > 0 || known.length < floors.length) return { kind: 'wait', missing };
+    return { kind: 'rebuild', floor: Math.max(...known) };
+  }
+
+  /**
+   * The highest reported term, or `undefined` until half of the voters have reported one. Half is enough
+   * because it intersects every majority. Requiring more would block the repair in a cluster of two voters.
+   */
+  private floorOf(voters: readonly NodeId[]): Term | undefined {
+    const votes = voters.includes(this.options.nodeId);
+    const counted = voters.filter((voter) => votes || !this.catchingUp.has(voter));
+    const known = counted.map((voter) => this.terms.get(voter)).filter((term) => term !== undefined);
+    return known.length >= voters.length / 2 ? Math.max(...known) : undefined;
+  }
+}

@@ -1,0 +1,65 @@
+// Runs the wait between detecting corruption and repairing it: logs what is corrupt and which members are
+// awaited, then starts the repair. The rule is in recovery-rule.ts and the repair in repair.ts. WAL recovery at
+// startup is unrelated (storage/wal/recovery.ts).
+
+import type { NodeId, Report, Timers } from '../../base/env.js';
+import type { Term } from '../../raft/types.js';
+import type { Corruption } from '../../storage/data-dir/corruption-marker.js';
+import type { NodeEvent } from '../events.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import { RecoveryRule, type MemberReport } from './recovery-rule.js';
+
+export interface RecoveryWaitOptions {
+  readonly nodeId: NodeId;
+  readonly view: Pick<ClusterView, 'voters'>;
+  readonly damage: Corruption;
+  /** The store is intact, so only newer entries are needed from peers. */
+  readonly hasStore: boolean;
+  readonly report: Report<NodeEvent>;
+  readonly timers: Timers;
+  /** Repeats the handshakes, because peers may have added members or removed a missing one since. */
+  repeatHandshakes(): void;
+  /** Called once, when all required members have responded. */
+  rebuild(floor: Term): void;
+}
+
+const waitingReportMs = 5_000;
+
+export class RecoveryWait {
+  private readonly options: RecoveryWaitOptions;
+  private readonly rule: RecoveryRule;
+  private isOver = false;
+
+  constructor(options: RecoveryWaitOptions) {
+    this.options = options;
+    const { nodeId, view, damage: corruption, hasStore, report } = options;
+    this.rule = new RecoveryRule({ nodeId, voters: () => view.voters });
+    const { missing } = this.rule;
+    report({ kind: 'damageFound', damage: corruption, keepsStore: hasStore, missing });
+    this.reportWaiting();
+  }
+
+  /** Called when another member has authenticated or has reported a different membership. */
+  record(peer: MemberReport): void {
+    if (this.isOver) return;
+    const step = this.rule.record(peer);
+    if (step.kind === 'wait') return;
+    this.isOver = true;
+    const { floor } = step;
+    const { damage: corruption, report, rebuild } = this.options;
+    report({ kind: 'repairBegins', what: corruption.what, term: floor });
+    rebuild(floor);
+  }
+
+  private reportWaiting(): void {
+    this.options.timers.set(waitingReportMs, () => {
+      if (this.isOver) return;
+      const { missing, damaged } = this.rule;
+      const { report, repeatHandshakes } = this.options;
+      if (missing.length > 0) report({ kind: 'repairWaits', missing, damaged });
+      else report({ kind: 'repairImpossible', damaged });
+      this.reportWaiting();
+      repeatHandshakes();
+    });
+  }
+}

@@ -1,0 +1,118 @@
+// Gives a member with a corrupt log or store new storage to restart from: its intact local data, and a hard
+// state that covers every vote it may have forgotten (recovery-rule.ts). The storage in use changes only once
+// the new one is durable, so after a crash the corruption is found again.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Term } from '../../raft/types.js';
+import {
+  commitCurrent,
+  prepareCurrent,
+  stagingStoreName,
+  type Current,
+} from '../../storage/data-dir/current.js';
+import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/corruption-marker.js';
+import { isNoSpace } from '../../storage/disk/no-space.js';
+import type { LogBase } from '../../storage/wal/wal.js';
+import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
+import { bootstrapTerm, makeNextLog, openLog, type OpenedLog } from './data-dir.js';
+import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
+
+export interface RepairRequest {
+  readonly formation: BootstrapRecord;
+  readonly current: Current;
+  readonly damage: Corruption;
+  /** Present when the store is intact. */
+  readonly opened: OpenedStore | undefined;
+  /** An upper bound on the term of any forgotten vote that helped to elect a leader. */
+  readonly floor: Term;
+}
+
+/** The store and log that are in use from now on. */
+export interface NewStorage {
+  readonly current: Current;
+  readonly opened: OpenedStore;
+  readonly log: OpenedLog;
+}
+
+/**
+ * `done` gets `DISK` on an I/O error. If the disk was full (storage/disk/no-space.ts), nothing has changed
+ * and the call can be retried.
+ */
+export function repairStorage(
+  options: StorageOptions,
+  request: RepairRequest,
+  done: (error: Error | undefined, storage: NewStorage | undefined) => void,
+): void {
+  const { current, opened } = request;
+  if (opened !== undefined) {
+    const next = prepare(options, request, current.store, opened);
+    if (next instanceof KvorumError) done(next, undefined);
+    else done(undefined, commit(options, request, next, opened));
+    return;
+  }
+  const { stores } = options;
+  const name = stagingStoreName(current);
+  // The staging store may hold a partial snapshot, and the new store must start empty.
+  stores.remove(name, (removeError) => {
+    if (removeError !== undefined) {
+      done(removeError, undefined);
+      return;
+    }
+    openStore(options, name, (error, empty) => {
+      if (empty === undefined) {
+        done(error, undefined);
+        return;
+      }
+      const next = prepare(options, request, name, empty);
+      if (next instanceof KvorumError) empty.store.close((closeError) => done(closeError ?? next, undefined));
+      else done(undefined, commit(options, request, next, empty));
+    });
+  });
+}
+
+/** Allocates all disk space for the new storage, or returns the out-of-space error. */
+function prepare(
+  options: StorageOptions,
+  { formation: bootstrap, current, floor }: RepairRequest,
+  store: string,
+  opened: OpenedStore,
+): Current | KvorumError {
+  const { disk } = options.env;
+  const { appliedIndex: index, appliedTerm: term } = opened.stateMachine;
+  const base: LogBase | undefined = index > 0 ? { index, term } : undefined;
+  // Recording a vote for itself keeps this node from voting for another one in that term.
+  const currentTerm = Math.max(floor, base?.term ?? bootstrapTerm);
+  const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
+  try {
+    const log = makeNextLog(options, bootstrap, current, hardState, base);
+    const next: Current = { store, log, catchingUp: true };
+    prepareCurrent(disk, next);
+    return next;
+  } catch (error) {
+    if (!KvorumError.is(error) || !isNoSpace(error)) throw error;
+    return error;
+  }
+}
+
+/** Switches to the prepared storage. */
+function commit(
+  options: StorageOptions,
+  { formation: bootstrap }: RepairRequest,
+  next: Current,
+  opened: OpenedStore,
+): NewStorage {
+  const { disk } = options.env;
+  commitCurrent(disk);
+  clearCorruptionMarker(disk);
+  return { current: next, opened, log: openLog(options, bootstrap, next, opened.stateMachine.appliedIndex) };
+}
+
+/** The error to stop with when no peer can supply the corrupt data. */
+export function unrepairable(corruption: Corruption, isMember: boolean): KvorumError {
+  const why = isMember ? 'the cluster has no other member' : 'this node is not a member of a cluster yet';
+  return new KvorumError(
+    'CORRUPT',
+    `${corruption.message}; no peer can repair the damaged data because ${why}: restore the data directory, or replace the node`,
+    { details: { ...corruption } },
+  );
+}

@@ -1,0 +1,92 @@
+// The node's lifecycle states as a union, so that the fields of one state cannot be read in another. Only
+// `lifecycle.ts` creates states and moves between them.
+//
+// `opening` leads to `forming`, `recovering` or `running`. `forming` leads to `running` after bootstrap, and
+// `recovering` after a repair. A snapshot install replaces one `running` state with another.
+
+import { assertNever } from '../../base/assert.js';
+import type { Current } from '../../storage/data-dir/current.js';
+import type { Wal } from '../../storage/wal/wal.js';
+import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
+import { levelOfState } from '../replica/format-level.js';
+import type { Replica } from '../replica/replica.js';
+import type { SnapshotStats } from '../snapshots/stats.js';
+import type { Bootstrapper } from './bootstrap.js';
+import type { LocalIdentity } from '../cluster/identity.js';
+import type { Installer } from './install.js';
+import type { OpenedStore } from './storage.js';
+import type { RecoveryWait } from './recovery-wait.js';
+
+export type LifecycleState = Opening | Bootstrapping | Recovering | Running;
+
+/** The data directory is being read. The node has no identity yet and accepts no peers. */
+export interface Opening {
+  readonly kind: 'opening';
+  /** The defaults of a new directory, until `current.json` has been read. */
+  readonly current: Current;
+}
+
+/** Not part of a cluster yet. */
+export interface Bootstrapping {
+  readonly kind: 'forming';
+  readonly own: LocalIdentity;
+  readonly current: Current;
+  readonly opened: OpenedStore;
+  readonly bootstrapper: Bootstrapper;
+}
+
+/** The log or store is corrupt, and the node is waiting for its peers to respond. */
+export interface Recovering {
+  readonly kind: 'recovering';
+  readonly own: LocalIdentity;
+  readonly formation: BootstrapRecord;
+  readonly current: Current;
+  /** `undefined` if the store is corrupt. */
+  readonly opened: OpenedStore | undefined;
+  readonly wait: RecoveryWait;
+}
+
+/** A replica runs on one store and one log. Replacing them creates a new `Running`. */
+export interface Running {
+  readonly kind: 'running';
+  readonly own: LocalIdentity;
+  readonly formation: BootstrapRecord;
+  /** Changes when the replica has caught up. */
+  current: Current;
+  readonly opened: OpenedStore;
+  readonly wal: Wal;
+  readonly replica: Replica;
+  /** Created with the first replica of the process and shared by later ones. */
+  readonly installer: Installer;
+  /** A received snapshot is about to replace the log, so the log's contents are obsolete. */
+  isInstalling: boolean;
+  /** Snapshot bytes sent by earlier replicas of this process. */
+  readonly sentBefore: Pick<SnapshotStats, 'bytesSent'>;
+}
+
+/** The open store; `undefined` while it is being opened or is corrupt. */
+export function storeOf(state: LifecycleState): OpenedStore | undefined {
+  return state.kind === 'opening' ? undefined : state.opened;
+}
+
+/** The format level of this node's state, as far as it is known. */
+export function formatLevelOf({
+  formation: bootstrap,
+  opened,
+}: Pick<Recovering, 'formation' | 'opened'>): number {
+  return levelOfState(bootstrap, opened?.stateMachine);
+}
+
+/** The bootstrap configuration of the node's cluster; `undefined` if it belongs to none yet. */
+export function bootstrapOf(state: LifecycleState): BootstrapRecord | undefined {
+  switch (state.kind) {
+    case 'opening':
+    case 'forming':
+      return undefined;
+    case 'recovering':
+    case 'running':
+      return state.formation;
+    default:
+      return assertNever(state);
+  }
+}

@@ -1,0 +1,87 @@
+// Builds a node's local status from its lifecycle state, for `kvorum status` and tests. It needs no quorum.
+
+import { assertNever } from '../../base/assert.js';
+import type { NodeId } from '../../base/env.js';
+import type { Software } from '../../kv/format-level.js';
+import type { NodeStatus } from '../../wire/clients/status.js';
+import { fieldLimits } from '../../wire/limits.js';
+import { ownVersions } from '../../wire/versions.js';
+import { formatLevelOf, bootstrapOf, storeOf, type LifecycleState } from './state.js';
+
+/** The state hash of a node that has no state yet. */
+const noHash = '0'.repeat(fieldLimits.hashDigits);
+
+/** What does not change while a process runs. */
+export interface ProcessInfo {
+  readonly nodeId: NodeId;
+  readonly software: Software;
+  readonly version: string;
+  readonly pid: number;
+  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
+  readonly trouble: () => string;
+}
+
+export function statusOf(info: ProcessInfo, state: LifecycleState): NodeStatus {
+  const { nodeId, software, version, pid } = info;
+  const opened = storeOf(state);
+  const stateMachine = opened?.stateMachine;
+  const appliedIndex = stateMachine?.appliedIndex ?? 0;
+  return {
+    clusterId: bootstrapOf(state)?.clusterId ?? '',
+    nodeId,
+    ...consensusOf(state),
+    appliedIndex,
+    revision: stateMachine?.revision ?? 0,
+    stateHash: stateMachine?.stateHash ?? noHash,
+    stateHashIndex: appliedIndex,
+    stateHashes: stateMachine?.stateHashes(fieldLimits.stateHashesMax) ?? [],
+    version,
+    pid,
+    dbBytes: opened?.store.bytesOnDisk() ?? 0,
+    formatLevel: levelIn(state),
+    formatLevelMax: software.formatLevelMax,
+    protocolMax: ownVersions.protocolMax,
+    difference: differenceIn(state),
+    trouble: warningsIn(info, state),
+    logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
+  };
+}
+
+function warningsIn({ trouble }: ProcessInfo, state: LifecycleState): string {
+  const own = state.kind === 'running' ? state.replica.healthMonitor.trouble : '';
+  const all = [own, trouble()].filter((warning) => warning !== '');
+  return all.join('; ').slice(0, fieldLimits.messageLengthMax);
+}
+
+function differenceIn(state: LifecycleState): string | undefined {
+  const difference = state.kind === 'running' ? state.replica.hashDifference : undefined;
+  if (difference === undefined) return undefined;
+  const list = difference.hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
+  return `state hashes differ after entry ${difference.index}: ${list}`.slice(
+    0,
+    fieldLimits.messageLengthMax,
+  );
+}
+
+function levelIn(state: LifecycleState): number {
+  return state.kind === 'recovering' || state.kind === 'running' ? formatLevelOf(state) : 0;
+}
+
+function consensusOf(
+  state: LifecycleState,
+): Pick<NodeStatus, 'role' | 'state' | 'leaderId' | 'term' | 'commitIndex'> {
+  const none = { leaderId: undefined, term: 0, commitIndex: 0 };
+  switch (state.kind) {
+    case 'opening':
+    case 'forming':
+      return { role: 'forming', state: 'forming', ...none };
+    case 'recovering':
+      return { role: 'recovering', state: 'recovering', ...none };
+    case 'running': {
+      const { role, isCatchingUp, leaderId, currentTerm: term, commitIndex } = state.replica.raft;
+      return { role, state: isCatchingUp ? 'catchingUp' : 'running', leaderId, term, commitIndex };
+    }
+    default:
+      return assertNever(state);
+  }
+}

@@ -1,0 +1,150 @@
+// Opens a member's storage: its store and its log, which are opened together and replaced together by a
+// snapshot install or a repair. One file names those in use (storage/data-dir/current.ts). Corruption is
+// distinguished from other errors here, but not repaired.
+
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { StateMachine } from '../../kv/state-machine.js';
+import type { OpenStore, Stores } from '../../kv/store.js';
+import { tableKinds } from '../../kv/tables/index.js';
+import { stagingStoreName, type Current } from '../../storage/data-dir/current.js';
+import { corruptionOf, type Corruption } from '../../storage/data-dir/corruption-marker.js';
+import type { ServerEnv } from '../events.js';
+import { openDataDirLog, type BootOptions, type DataDirMetadata, type OpenedLog } from './data-dir.js';
+import { isUnverified, rebuildStore } from './store-rebuild.js';
+
+/** An open store and the state machine loaded from it. */
+export interface OpenedStore {
+  readonly store: OpenStore;
+  readonly stateMachine: StateMachine;
+}
+
+export interface StorageOptions extends BootOptions {
+  readonly stores: Stores;
+}
+
+export type OpenedStorage =
+  /** Without a log the node was never part of a cluster. */
+  | { readonly kind: 'open'; readonly opened: OpenedStore; readonly log: OpenedLog | undefined }
+  /** If the store is corrupt, it is closed and `opened` is `undefined`. */
+  | { readonly kind: 'damaged'; readonly damage: Corruption; readonly opened: OpenedStore | undefined };
+
+/**
+ * Opens the store and the log. A store that an older release has opened is first rebuilt under another name,
+ * so `done` also gets the names now in use. Corruption is passed as a result, any other failure as an error.
+ * Errors thrown by `done` are not caught.
+ */
+export function openStorage(
+  options: StorageOptions,
+  directory: DataDirMetadata,
+  done: (error: Error | undefined, opened: OpenedStorage | undefined, current: Current) => void,
+): void {
+  const { current, damage: corruption } = directory;
+  const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void =>
+    done(error, opened, current);
+  if (corruption?.what === 'store') {
+    finish(undefined, { kind: 'damaged', damage: corruption, opened: undefined });
+    return;
+  }
+  const loaded = (error: Error | undefined, opened: OpenedStore | undefined): void => {
+    if (opened === undefined) settleFailure(error, current, undefined, finish);
+    else if (corruption !== undefined) finish(undefined, { kind: 'damaged', damage: corruption, opened });
+    else openLogOf(options, directory, opened, finish);
+  };
+  options.stores.open(current.store, (openError, store) => {
+    if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
+    // Until it is a member, a node neither serves reads nor has a `current.json` to switch.
+    if (directory.record?.state !== 'formed' || !isUnverified(store))
+      return loadStore(options, store, loaded);
+    rebuildStore(options, current, store, (error, rebuilt) => {
+      if (rebuilt === undefined) loaded(error, undefined);
+      else openStorage(options, { ...directory, current: rebuilt }, done);
+    });
+  });
+}
+
+/**
+ * Opens a store and loads its state machine, closing the store if that fails. `FORMAT` means that its format
+ * level is too new for this software.
+ */
+export function openStore(
+  options: Pick<StorageOptions, 'stores' | 'software' | 'config'>,
+  name: string,
+  done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
+): void {
+  options.stores.open(name, (openError, store) => {
+    if (store === undefined) done(openError ?? notOpened(name), undefined);
+    else loadStore(options, store, done);
+  });
+}
+
+/** As `openStore`, for a store that is open. */
+export function loadStore(
+  { software, config }: Pick<StorageOptions, 'software' | 'config'>,
+  store: OpenStore,
+  done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
+): void {
+  const stateMachine = new StateMachine(store, software, tableKinds, config.store.cacheBytesMax);
+  stateMachine.load((loadError) => {
+    if (loadError === undefined) done(undefined, { store, stateMachine });
+    else store.close(() => done(loadError, undefined));
+  });
+}
+
+function notOpened(name: string): KvorumError {
+  return new KvorumError('INTERNAL', `the store ${name} was not opened`);
+}
+
+/**
+ * Removes all stores except the current and the staging store, one at a time. A failure is logged, and the
+ * next start retries.
+ */
+export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Current, done: () => void): void {
+  const failed = (error: Error): void => {
+    env.report({ kind: 'unusedStoreNotRemoved', error: error.message });
+    done();
+  };
+  stores.list((error, names) => {
+    if (error !== undefined) {
+      failed(error);
+      return;
+    }
+    const kept = [current.store, stagingStoreName(current)];
+    const unused = names.filter((name) => !kept.includes(name));
+    const removed: Done = (removeError) => {
+      const next = unused.shift();
+      if (removeError !== undefined) failed(removeError);
+      else if (next === undefined) done();
+      else stores.remove(next, removed);
+    };
+    removed(undefined);
+  });
+}
+
+function openLogOf(
+  options: StorageOptions,
+  directory: DataDirMetadata,
+  opened: OpenedStore,
+  done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
+): void {
+  let log: OpenedLog | undefined;
+  try {
+    log = openDataDirLog(options, directory, opened.stateMachine);
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    settleFailure(error, directory.current, opened, done);
+    return;
+  }
+  done(undefined, { kind: 'open', opened, log });
+}
+
+function settleFailure(
+  error: Error | undefined,
+  current: Current,
+  opened: OpenedStore | undefined,
+  done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
+): void {
+  const corruption = corruptionOf(error, current);
+  if (corruption === undefined) done(error, undefined);
+  else done(undefined, { kind: 'damaged', damage: corruption, opened });
+}

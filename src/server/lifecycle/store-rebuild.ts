@@ -1,0 +1,112 @@
+// Replaces a store that an older release has opened by a verified copy. Such a release let google/leveldb#320
+// happen (storage/leveldb/snapshot-gate.ts): its tables may return old values now, or start to after any later
+// compaction, so a check in place is not enough. The copy is made where a Raft snapshot would arrive, and
+// `current.json` is the commit point. A crash at any step leaves a directory that this release and the older
+// ones can start from.
+
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { appliedKey } from '../../kv/records/schema.js';
+import { copyVerified } from '../../kv/snapshot/copy.js';
+import type { OpenStore, Stores } from '../../kv/store.js';
+import { tableKinds } from '../../kv/tables/index.js';
+import { isNoSpace } from '../../storage/disk/no-space.js';
+import { stagingStoreName, writeCurrent, type Current } from '../../storage/data-dir/current.js';
+import type { BootOptions } from './data-dir.js';
+
+type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
+type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
+
+/** A store without an applied record has never been read and written at the same time. */
+export function isUnverified(store: OpenStore): boolean {
+  return store.needsRebuild === true && store.getSync(appliedKey) !== undefined;
+}
+
+/**
+ * `source` is the open store of `current`, and is closed when `done` is called. `done` gets the new `Current`,
+ * or an error and nothing has changed: `CORRUPT` that names the store if it fails the verification, `FORMAT` or
+ * `DISK`. Throws `DISK` if `current.json` cannot be written.
+ */
+export function rebuildStore(
+  options: RebuildOptions,
+  current: Current,
+  source: OpenStore,
+  done: (error: Error | undefined, rebuilt: Current | undefined) => void,
+): void {
+  const { env, stores } = options;
+  const next = { ...current, store: stagingStoreName(current) };
+  const startedMs = env.clock.nowMs();
+  env.report({ kind: 'storeRebuildStarted', store: current.store, bytes: source.bytesOnDisk() });
+  copyOlderStore(options, source, current.store, next.store, (error) => {
+    if (error !== undefined) return done(error, undefined);
+    writeCurrent(env.disk, next);
+    env.report({
+      kind: 'storeRebuilt',
+      store: next.store,
+      tookMs: Math.round(env.clock.nowMs() - startedMs),
+    });
+    stores.remove(current.store, (removeError) => {
+      if (removeError !== undefined)
+        env.report({ kind: 'unusedStoreNotRemoved', error: removeError.message });
+      done(undefined, next);
+    });
+  });
+}
+
+/** Makes a verified copy of `source` and closes both. Errors as `rebuildStore`; no copy is left after one. */
+export function copyOlderStore(
+  options: CopyOptions,
+  source: OpenStore,
+  sourceName: string,
+  targetName: string,
+  done: Done,
+): void {
+  const bytes = source.bytesOnDisk();
+  const copied: Done = (copyError) => {
+    source.close((closeError) => {
+      const error = copyError ?? closeError;
+      if (error === undefined) done(undefined);
+      else options.stores.remove(targetName, () => done(explained(error, sourceName, bytes)));
+    });
+  };
+  copyInto(options, source, targetName, true, (error) => {
+    // The first attempt also depends on the live records, which the bug may have made stale.
+    if (isMismatch(error)) copyInto(options, source, targetName, false, copied);
+    else copied(error);
+  });
+}
+
+function copyInto(
+  { stores, software }: CopyOptions,
+  source: OpenStore,
+  name: string,
+  dropsCompacted: boolean,
+  done: Done,
+): void {
+  // An interrupted rebuild or a partial snapshot may be there.
+  stores.remove(name, (removeError) => {
+    if (removeError !== undefined) return done(removeError);
+    stores.open(name, (openError, target) => {
+      if (target === undefined)
+        return done(openError ?? new KvorumError('INTERNAL', `the store ${name} was not opened`));
+      copyVerified({ source, target, software, kinds: tableKinds, dropsCompacted }, (error) => {
+        target.close((closeError) => done(error ?? closeError));
+      });
+    });
+  });
+}
+
+function isMismatch(error: Error | undefined): boolean {
+  if (KvorumError.is(error, 'CORRUPT')) return error.details['newerFormat'] !== true;
+  return KvorumError.is(error, 'PROTOCOL');
+}
+
+function explained(cause: Error, store: string, bytes: number): Error {
+  if (isMismatch(cause)) {
+    const message = `the store ${store}, written by an older release, failed its verification: ${cause.message}`;
+    return new KvorumError('CORRUPT', message, { details: { store }, cause });
+  }
+  if (!isNoSpace(cause)) return cause;
+  const message = `the disk is too full to rebuild the store ${store}, which an older release wrote; nothing was changed: free up to ${bytes} bytes and try again`;
+  return new KvorumError('DISK', message, { details: { store, errno: 'ENOSPC' }, cause });
+}

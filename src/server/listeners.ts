@@ -1,0 +1,126 @@
+// A node's listeners: the main network endpoint with its certificates, and an optional second address for
+// health checks. Without TLS a node listens only on loopback unless the operator opts out, which the log,
+// status and metrics then report.
+
+import type { Report } from '../base/env.js';
+import { startupEarlyMs } from '../certificates/credentials.js';
+import type { HttpRoutes } from '../transport/http.js';
+import { HealthListener } from '../transport/health.js';
+import { defaultTransportLimits, type TransportLimits } from '../transport/limits.js';
+import type { TlsPolicy } from '../transport/tls-policy.js';
+import { WebSocketNetwork } from '../transport/websocket-network.js';
+import { splitAddress } from './config/address.js';
+import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from './config/tls.js';
+import type { NodeEvent } from './events.js';
+import { checkExposure, isLoopback, listenWhenResolvable } from './listen-address.js';
+import { CertificateReloader } from './observability/cert-reloader.js';
+import { systemClock, systemTimers } from './platform.js';
+
+export interface ListenerOptions {
+  readonly nodeId: string;
+  /** host:port. */
+  readonly listen: string;
+  /** The host:port of a separate health check listener, if any. */
+  readonly health: string | undefined;
+  readonly tls: TlsConfig | undefined;
+  readonly passphrase: string | undefined;
+  readonly isInsecure: boolean;
+}
+
+export interface ListenerParts {
+  readonly limits: Partial<TransportLimits>;
+  readonly report: Report<NodeEvent>;
+  readonly routes: () => HttpRoutes;
+}
+
+/** A TLS policy, and the version of its files taken before they were read. */
+export interface LoadedTls {
+  readonly policy: TlsPolicy;
+  readonly version: string;
+}
+
+/** The paths that the health check listener serves without a certificate. */
+const healthPaths = ['/livez', '/readyz'] as const;
+
+export class Listeners {
+  readonly network: WebSocketNetwork;
+  readonly certificates: CertificateReloader | undefined;
+  /** The address is not loopback and clients are not authenticated. */
+  readonly isOpen: boolean;
+  private readonly options: ListenerOptions;
+  private readonly parts: ListenerParts;
+  private health: HealthListener | undefined;
+
+  /** `loaded` is the result of `loadTls` for these options. */
+  constructor(options: ListenerOptions, loaded: LoadedTls | undefined, parts: ListenerParts) {
+    const { listen, tls } = options;
+    const { limits, report, routes } = parts;
+    this.options = options;
+    this.parts = parts;
+    this.isOpen = tls?.clients !== 'required' && !isLoopback(listen);
+    this.network = new WebSocketNetwork({
+      ...splitAddress(listen),
+      report,
+      routes,
+      limits,
+      tls: loaded?.policy,
+    });
+    if (loaded === undefined || tls === undefined) return;
+    const parameters = {
+      clock: systemClock,
+      timers: systemTimers,
+      report,
+      load: () => readTlsPolicy(options, tls),
+      loadDenied: () => loadDenied(tls, options.nodeId),
+      version: () => versionOf(tls, options.nodeId),
+      use: (renewed: TlsPolicy) => this.network.renew(renewed),
+    };
+    this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.version);
+  }
+
+  /** Warnings for the status; empty if there are none. */
+  get trouble(): string {
+    const own = this.certificates?.trouble ?? '';
+    if (own !== '' || !this.isOpen) return own;
+    return `client authentication is off: anyone who can reach ${this.options.listen} has full access`;
+  }
+
+  /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
+  async listen(): Promise<void> {
+    const { listen, health } = this.options;
+    const { report, limits, routes } = this.parts;
+    await listenWhenResolvable(() => this.network.listen(), listen, report);
+    if (this.isOpen) report({ kind: 'listensInTheOpen', listen });
+    if (health === undefined) return;
+    const all = routes();
+    const pages = Object.fromEntries(healthPaths.map((path) => [path, all[path] ?? {}]));
+    this.health = await HealthListener.open({
+      ...splitAddress(health),
+      routes: pages,
+      limits: { ...defaultTransportLimits, ...limits },
+      report,
+    });
+  }
+
+  async close(): Promise<void> {
+    this.certificates?.stop();
+    await this.health?.close();
+    await this.network.stop();
+  }
+}
+
+/**
+ * Returns `undefined` without TLS. Throws `CONFIG` for unusable files, and for a non-loopback address without
+ * TLS unless `isInsecure` is set.
+ */
+export function loadTls(options: ListenerOptions): LoadedTls | undefined {
+  const { nodeId, listen, tls, isInsecure } = options;
+  checkExposure(listen, tls !== undefined, isInsecure);
+  if (tls === undefined) return undefined;
+  const version = versionOf(tls, nodeId);
+  return { policy: readTlsPolicy(options, tls, startupEarlyMs), version };
+}
+
+function readTlsPolicy({ nodeId, passphrase }: ListenerOptions, tls: TlsConfig, earlyMs = 0): TlsPolicy {
+  return loadTlsPolicy(tls, nodeId, systemClock.wallMs(), passphrase, earlyMs);
+}

@@ -1,0 +1,44 @@
+// Read-only access to a local node's data directory for CLI commands. The node may be running.
+
+import { KvorumError } from '../base/errors.js';
+import { refuseLegacyDirectory } from '../legacy/directory.js';
+import { NodeDisk } from '../storage/disk/node-disk.js';
+import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
+import { checkNoMember } from './backup/restore-node.js';
+import { readClusterRecord } from './cluster/cluster-record.js';
+import { readLocalMember, type LocalMember } from './lifecycle/join.js';
+import { systemClock, systemEntropy } from './platform.js';
+import { makeToken, tokenTtl } from './members/token.js';
+
+/** As `readLocalMember`. */
+export function localMemberAt(dataDirectory: string): LocalMember | undefined {
+  refuseLegacyDirectory(dataDirectory);
+  return readLocalMember(new NodeDisk(dataDirectory));
+}
+
+/** As `checkNoMember`. */
+export function checkNoMemberAt(dataDirectory: string): void {
+  refuseLegacyDirectory(dataDirectory);
+  checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
+}
+
+/**
+ * Creates a join token. Read access to the cluster secret in the data directory is the authorization. Throws
+ * `INVALID_ARGUMENT` if the TTL is too long, and `CONFIG` if the directory is not a member's.
+ */
+export function makeJoinToken(dataDirectory: string, ttlMs: number = tokenTtl.defaultMs): string {
+  if (ttlMs > tokenTtl.maxMs) {
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      'a token can be valid for 7 days at most: create it closer to when it is needed',
+    );
+  }
+  const record = readClusterRecord(new NodeDisk(dataDirectory));
+  if (record === undefined) {
+    throw new KvorumError(
+      'CONFIG',
+      `${dataDirectory} is not the data directory of a cluster member: pass the directory of a node that runs on this machine`,
+    );
+  }
+  return makeToken(record.secret, systemClock, systemEntropy, ttlMs);
+}

@@ -1,0 +1,135 @@
+// The leader's automatic membership changes: adds the empty nodes of a restored cluster, and promotes joining
+// learners once they have caught up. A blocked change is retried, and the member list shows the reason
+// (member-list.ts).
+
+import type { Millis, NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ClusterMember } from '../../wire/commands/members.js';
+import { membersMax } from '../config/members.js';
+import { probeApplied } from './applied-probe.js';
+import { CatchUpRounds } from './catch-up-rounds.js';
+import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';
+import { memberWith, type MemberChange } from './conf-change.js';
+
+/** An empty node of a restored cluster, which needs no token. */
+export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
+
+/** An empty node repeats its handshake every few seconds. One that stops is down or has joined a cluster. */
+const expectedMs: Millis = 15_000;
+
+export class AutoPromoter {
+  private readonly context: MemberChangesContext;
+  private readonly propose: (change: MemberChange) => void;
+  private readonly rounds: CatchUpRounds;
+  /** By name. Bounded by the admitted nodes listed in `cluster.json`. */
+  private readonly expected = new Map<string, ExpectedNode & { readonly heardMs: Millis }>();
+
+  /** `propose` throws a `KvorumError` if the change is not possible now. */
+  constructor(context: MemberChangesContext, propose: (change: MemberChange) => void) {
+    this.context = context;
+    this.propose = propose;
+    this.rounds = new CatchUpRounds(context.config.raft.electionTimeoutMsMin);
+  }
+
+  /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
+  expect(node: ExpectedNode): void {
+    this.expected.set(node.name, { ...node, heardMs: this.context.env.clock.nowMs() });
+  }
+
+  /** Called periodically. */
+  check(): void {
+    if (!isLeading(this.context)) return;
+    this.admitExpected();
+    this.promoteReady();
+  }
+
+  leadershipEnded(): void {
+    this.rounds.keep([]);
+  }
+
+  /** Whether a non-voter could be promoted without delaying commits. */
+  hasCaughtUp(nodeId: NodeId): boolean {
+    return this.rounds.isReady(nodeId);
+  }
+
+  /**
+   * Throws unless the node has caught up. It may be needed for a majority from the next entry on, and would
+   * block all writes if it lagged. The error is `CONFLICT`, or `OVERLOADED` if a retry may soon succeed.
+   */
+  checkCaughtUp(nodeId: NodeId): void {
+    const { raft, view } = this.context;
+    const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
+    if (role !== 'newcomer' && role !== 'learner') return;
+    const isHeard = recentlyActive(this.context)(nodeId);
+    const {
+      matchIndex = 0,
+      appliedIndex = 0,
+      hasAnswered = false,
+    } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
+    if (isHeard && !hasAnswered) {
+      throw new KvorumError('OVERLOADED', `the change needs a recent response from ${nodeId}; retry`);
+    }
+    const entriesBehind = raft.lastIndex - matchIndex;
+    if (isHeard && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
+    if (isHeard && entriesBehind === 0) {
+      throw new KvorumError('OVERLOADED', `the change is waiting for ${nodeId} to apply its log; retry`);
+    }
+    const why = isHeard ? `it is ${entriesBehind} entries behind` : 'it is not responding';
+    throw new KvorumError(
+      'CONFLICT',
+      `node ${nodeId} has not caught up (${why}): wait for it (kvorum member list), or remove it (kvorum member remove)`,
+    );
+  }
+
+  private admitExpected(): void {
+    const [next] = this.expected.values();
+    if (next === undefined || !isSettled(this.context)) return;
+    this.expected.delete(next.name);
+    const { heardMs, ...node } = next;
+    const { env, view } = this.context;
+    // An old handshake must not overwrite the address of a member, which may have moved since.
+    const isMember = memberWith(view.current, node.instanceId) !== undefined;
+    if (isMember || env.clock.nowMs() - heardMs > expectedMs) return;
+    this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
+  }
+
+  private promoteReady(): void {
+    const { raft, view, env } = this.context;
+    const waiting = view.current.members.filter(({ role }) => role === 'newcomer' || role === 'learner');
+    this.rounds.keep(waiting.map(({ nodeId }) => nodeId));
+    if (waiting.length === 0 || !isSettled(this.context)) return;
+    const nowMs = env.clock.nowMs();
+    for (const { peer, appliedIndex } of raft.progress()) {
+      if (!waiting.some(({ nodeId }) => nodeId === peer)) continue;
+      this.rounds.note(peer, appliedIndex, raft.appliedIndex, nowMs);
+      if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
+    }
+    const newcomers = waiting.filter(({ role }) => role === 'newcomer');
+    const ready = newcomers.filter(({ nodeId }) => this.rounds.isReady(nodeId));
+    const nodeIds = nextVoters(ready, raft.configuration.voters);
+    if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
+  }
+
+  private tryPropose(change: MemberChange): void {
+    try {
+      this.propose(change);
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+    }
+  }
+}
+
+/**
+ * Chooses the ready nodes to promote. The number of voters stays odd: a node either replaces a voter or waits
+ * for a second node.
+ */
+function nextVoters(ready: readonly ClusterMember[], voters: readonly NodeId[]): NodeId[] {
+  // Each voter is replaced once. A further node that names the same voter counts as an addition.
+  const replaceable = new Set<NodeId | undefined>(voters);
+  const replacements = ready.filter(({ replaces }) => replaceable.delete(replaces));
+  const additions = ready.filter((member) => !replacements.includes(member));
+  const wanted = voters.length % 2 === 1 ? 2 * Math.floor(additions.length / 2) : 1;
+  // Stay within `membersMax`, so that a surplus node does not block the promotion of the others.
+  const capacity = 2 * Math.floor((membersMax - voters.length + 1) / 2);
+  return [...replacements, ...additions.slice(0, Math.min(wanted, capacity))].map(({ nodeId }) => nodeId);
+}

@@ -1,0 +1,372 @@
+// Computes the membership that results from a change, or throws if the change is invalid or would leave no
+// reachable majority. Pure. Every change of voters goes through a joint configuration
+// (wire/commands/members.ts), which the leader leaves automatically.
+
+import { assertNever } from '../../base/assert.js';
+import type { NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import {
+  retire,
+  type ClusterMember,
+  type ClusterMembers,
+  type UsedToken,
+} from '../../wire/commands/members.js';
+import { fieldLimits } from '../../wire/limits.js';
+import { suffixedId, isInstanceOf } from '../../wire/node-id.js';
+import { addressProblem } from '../config/address.js';
+import { membersMax } from '../config/members.js';
+import { describeJoinMismatch } from './join-retry.js';
+
+/** The limit on non-voters, both joining and permanent. More than this indicates an operator error. */
+export const learnersMax = 9;
+/** How long a used token is remembered after it expires, to allow for clock skew between leaders. */
+const clockSkewMsMax = 24 * 3_600_000;
+
+export type MemberChange =
+  | {
+      readonly kind: 'join';
+      /** The node's name. Its id differs if the name was used before. */
+      readonly name: string;
+      readonly instanceId: string;
+      readonly address: string;
+      /** Join as a permanent non-voter. */
+      readonly isLearner: boolean;
+      /** The member to remove when this node is promoted. */
+      readonly replaces: NodeId | undefined;
+      /** `undefined` for a node that needs no token. */
+      readonly token: Pick<UsedToken, 'tokenId' | 'expiresMs'> | undefined;
+    }
+  /** Promotes these nodes and removes the members they replace. */
+  | { readonly kind: 'promote'; readonly nodeIds: readonly NodeId[] }
+  | { readonly kind: 'replace'; readonly nodeId: NodeId; readonly by: NodeId }
+  | { readonly kind: 'remove'; readonly nodeId: NodeId }
+  | { readonly kind: 'move'; readonly nodeId: NodeId; readonly address: string };
+
+type Join = Extract<MemberChange, { kind: 'join' }>;
+
+/** What the leader knows of the members. */
+export interface LeaderView {
+  readonly wallMs: number;
+  /** Whether the leader has heard from the member recently. Always true for the leader itself. */
+  isHeard(nodeId: NodeId): boolean;
+  /** Whether the member is catching up after a repair and cannot vote yet. */
+  isCatchingUp(nodeId: NodeId): boolean;
+  /** Where the leader dials it: a cluster file may override the address in the entry. */
+  addressOf(nodeId: NodeId): string | undefined;
+}
+
+/**
+ * Returns the membership after a change, or `undefined` if it is already in effect. Throws `INVALID_ARGUMENT`
+ * for an invalid change, and `CONFLICT` if a name or address is taken or no majority would be left.
+ */
+export function nextMembers(
+  now: ClusterMembers,
+  change: MemberChange,
+  leaderView: LeaderView,
+): ClusterMembers | undefined {
+  const usedTokens = now.usedTokens.filter(({ expiresMs }) => expiresMs > leaderView.wallMs - clockSkewMsMax);
+  const current = { ...now, usedTokens };
+  switch (change.kind) {
+    case 'join':
+      return join(current, change, leaderView);
+    case 'promote':
+      return promote(current, change.nodeIds, leaderView);
+    case 'replace':
+      return replace(current, change, leaderView);
+    case 'remove':
+      return remove(current, change.nodeId, leaderView);
+    case 'move':
+      return move(current, change.nodeId, change.address, leaderView);
+    default:
+      return assertNever(change);
+  }
+}
+
+/** Finds a member by the instance id of its data directory. */
+export function memberWith({ members }: ClusterMembers, instanceId: string): ClusterMember | undefined {
+  return members.find((member) => member.instanceId === instanceId);
+}
+
+/**
+ * The voters that stop being dialed at their current address once `next` is in effect: those that get another
+ * address, and those whose address goes to their replacement. A new address is unverified, so a change must
+ * not depend on them.
+ */
+export function displacedVoters(
+  now: ClusterMembers,
+  next: ClusterMembers,
+  { addressOf }: Pick<LeaderView, 'addressOf'>,
+): NodeId[] {
+  const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  // A sole voter commits without being dialed.
+  if (voters.length === 1) return [];
+  const placed = next.members.filter(
+    ({ nodeId, address, isMoved }) => isMoved && address !== addressOf(nodeId),
+  );
+  return voters.filter((voter) =>
+    placed.some(({ nodeId, address }) => nodeId === voter || address === addressOf(voter)),
+  );
+}
+
+function join(now: ClusterMembers, change: Join, leaderView: LeaderView): ClusterMembers | undefined {
+  const { name, instanceId, address, isLearner, token } = change;
+  const { members, usedTokens } = now;
+  checkAddress(address);
+  const existing = memberWith(now, instanceId);
+  const used = usedTokens.find(({ tokenId }) => tokenId === token?.tokenId);
+  if (used !== undefined && used.nodeId !== existing?.nodeId) {
+    throw new KvorumError(
+      'DENIED',
+      `the token was used by node ${used.nodeId} and is valid only once: create a new one (kvorum member token)`,
+    );
+  }
+  if (usedTokens.length >= fieldLimits.usedTokensMax) {
+    throw new KvorumError(
+      'OVERLOADED',
+      `${usedTokens.length} tokens were used recently, the most that the cluster can track: try again a day after the oldest has expired`,
+    );
+  }
+  // A retry: the response was lost, or the node stopped before receiving it.
+  if (existing !== undefined) {
+    checkSameOptions(existing, change);
+    const next = move(now, existing.nodeId, address, leaderView);
+    if (token === undefined || used !== undefined) return next;
+    return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: existing.nodeId }] };
+  }
+  const replaces = change.replaces === undefined ? undefined : replacedBy(now, change.replaces);
+  // An earlier attempt at this replacement lost its data directory before it could vote.
+  const isAbandoned = (other: ClusterMember): boolean =>
+    replaces !== undefined &&
+    other.replaces === replaces &&
+    other.address === address &&
+    isInstanceOf(other.nodeId, name);
+  const staying = members.filter((other) => !isAbandoned(other));
+  const abandoned = members.filter(isAbandoned).map((other) => other.nodeId);
+  checkCanAdd(staying, { ...change, replaces });
+  const nodeId = idFor(name, instanceId, now);
+  const role = isLearner ? 'learner' : 'newcomer';
+  const member = { nodeId, instanceId, address, isMoved: true, role, replaces } as const;
+  const next = {
+    members: [...staying, member],
+    usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],
+    removed: retire(now.removed, abandoned),
+  };
+  return withReachableMajority(now, next, leaderView);
+}
+
+/** The id that `--replace name` means: that id, else the current instance of the name, a voter first. */
+function replacedBy(now: ClusterMembers, name: string): NodeId {
+  const instances = now.members.filter(({ nodeId }) => isInstanceOf(nodeId, name));
+  const meant =
+    instances.find(({ nodeId }) => nodeId === name) ??
+    instances.find(({ role }) => role === 'voter') ??
+    instances[0];
+  return (meant ?? memberOf(now, name)).nodeId;
+}
+
+/**
+ * Throws if a repeated join request asks for a different role or replacement, which would otherwise be
+ * ignored.
+ */
+function checkSameOptions(member: ClusterMember, change: Join): void {
+  const mismatch = describeJoinMismatch(member, change);
+  if (mismatch === undefined) return;
+  throw new KvorumError(
+    'CONFLICT',
+    `${mismatch}: start it with the same options, or remove it (kvorum member remove ${member.nodeId}) and its data directory`,
+  );
+}
+
+/** Throws if the name or address is taken, or the cluster has too many non-voters. */
+function checkCanAdd(members: readonly ClusterMember[], { name, address, replaces }: Join): void {
+  const addressOwner = members.find((member) => member.address === address && member.nodeId !== replaces);
+  if (addressOwner !== undefined) {
+    throw new KvorumError(
+      'CONFLICT',
+      `${address} is the address of node ${addressOwner.nodeId}: give the new node a different one (--address)`,
+    );
+  }
+  const nameOwner = members.find(({ nodeId }) => isInstanceOf(nodeId, name) && nodeId !== replaces);
+  if (nameOwner !== undefined) {
+    throw new KvorumError(
+      'CONFLICT',
+      `there is a node ${nameOwner.nodeId} at ${nameOwner.address}: choose another name (--node), or replace that member (--replace ${name})`,
+    );
+  }
+  const waiting = members.filter(({ role }) => role === 'newcomer' || role === 'learner');
+  if (waiting.length >= learnersMax) {
+    throw new KvorumError(
+      'OVERLOADED',
+      `the cluster has ${waiting.length} non-voting members and the limit is ${learnersMax}: remove some (kvorum member remove)`,
+    );
+  }
+}
+
+/**
+ * The member id: the name, with a prefix of the instance id appended if the name was used before. This keeps
+ * the votes and acknowledgements of the two nodes apart.
+ */
+function idFor(name: string, instanceId: string, { members, removed }: ClusterMembers): NodeId {
+  const isFree = !members.some((member) => member.nodeId === name) && !removed.includes(name);
+  // Once the list of removed members is full, older ids have been forgotten and any name may have been used.
+  if (isFree && removed.length < fieldLimits.removedMembersMax) return name;
+  const nodeId = suffixedId(name, instanceId);
+  if (!removed.includes(nodeId)) return nodeId;
+  throw new KvorumError(
+    'CONFLICT',
+    `node ${nodeId} was removed from the cluster and is still using its old data: remove its data directory first`,
+  );
+}
+
+function promote(
+  now: ClusterMembers,
+  nodeIds: readonly NodeId[],
+  leaderView: LeaderView,
+): ClusterMembers | undefined {
+  const joining = nodeIds.map((nodeId) => memberOf(now, nodeId)).filter(({ role }) => role !== 'voter');
+  if (joining.length === 0) return undefined;
+  const replacedIds = joining.map(({ replaces }) => replaces);
+  // Another node may already have replaced the same member.
+  const leaving = new Set(
+    now.members.map(({ nodeId }) => nodeId).filter((nodeId) => replacedIds.includes(nodeId)),
+  );
+  const members: ClusterMember[] = [];
+  for (const member of now.members) {
+    if (joining.includes(member)) members.push({ ...member, role: 'joining', replaces: undefined });
+    else if (!leaving.has(member.nodeId)) members.push(member);
+    // A replaced non-voter is dropped immediately; only a voter passes through `leaving`.
+    else if (member.role === 'voter') members.push({ ...member, role: 'leaving' });
+  }
+  const gone = [...leaving].filter((nodeId) => members.every((member) => member.nodeId !== nodeId));
+  return withMajorities({ ...now, members, removed: retire(now.removed, gone) }, leaderView);
+}
+
+function replace(
+  now: ClusterMembers,
+  { nodeId, by }: Extract<MemberChange, { kind: 'replace' }>,
+  leaderView: LeaderView,
+): ClusterMembers | undefined {
+  const votes = memberOf(now, by).role === 'voter';
+  if (nodeId === by) {
+    throw new KvorumError('INVALID_ARGUMENT', `node ${by} cannot replace itself: name two different members`);
+  }
+  if (votes && now.removed.includes(nodeId)) return undefined;
+  const old = memberOf(now, nodeId);
+  if (votes) {
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `node ${by} is already a voter: choose a non-voting member, or remove node ${nodeId} (kvorum member remove)`,
+    );
+  }
+  const members = now.members.map((member) =>
+    member.nodeId === by ? { ...member, replaces: old.nodeId } : member,
+  );
+  return promote({ ...now, members }, [by], leaderView);
+}
+
+function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): ClusterMembers | undefined {
+  if (now.removed.includes(nodeId)) return undefined;
+  const gone = memberOf(now, nodeId);
+  if (gone.role !== 'voter') {
+    const members = now.members.filter((member) => member !== gone);
+    return { ...now, members, removed: retire(now.removed, [nodeId]) };
+  }
+  if (now.members.filter(({ role }) => role === 'voter').length === 1) {
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `node ${nodeId} is the only voter: add another one first (kvorum start --join)`,
+    );
+  }
+  const members = now.members.map((member) =>
+    member === gone ? { ...member, role: 'leaving' as const } : member,
+  );
+  return withMajorities({ ...now, members }, leaderView);
+}
+
+function move(
+  now: ClusterMembers,
+  nodeId: NodeId,
+  address: string,
+  leaderView: LeaderView,
+): ClusterMembers | undefined {
+  checkAddress(address);
+  const member = memberOf(now, nodeId);
+  if (member.address === address && member.isMoved) return undefined;
+  // A joining node may move to the address of the member that it replaces, as it may when it joins.
+  const addressOwner = now.members.find(
+    (other) => other.address === address && other !== member && other.nodeId !== member.replaces,
+  );
+  if (addressOwner !== undefined) {
+    throw new KvorumError('CONFLICT', `${address} is the address of node ${addressOwner.nodeId}`);
+  }
+  const members = now.members.map((other) =>
+    other === member ? { ...member, address, isMoved: true } : other,
+  );
+  return withReachableMajority(now, { ...now, members }, leaderView);
+}
+
+/**
+ * Throws unless a majority is left if the new addresses are wrong. An address takes effect when its entry is
+ * appended, and without a majority no later entry could correct it.
+ */
+function withReachableMajority(
+  now: ClusterMembers,
+  next: ClusterMembers,
+  leaderView: LeaderView,
+): ClusterMembers {
+  const displaced = displacedVoters(now, next, leaderView).filter((nodeId) => leaderView.isHeard(nodeId));
+  if (displaced.length === 0) return next;
+  const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  const down = voters.filter((nodeId) => !leaderView.isHeard(nodeId) || leaderView.isCatchingUp(nodeId));
+  const left = voters.filter((nodeId) => !down.includes(nodeId) && !displaced.includes(nodeId));
+  if (2 * left.length > voters.length) return next;
+  const advice =
+    down.length === 0 ? 'add a third voter first' : `bring back or replace ${down.join(', ')} first`;
+  throw new KvorumError(
+    'CONFLICT',
+    `node ${displaced.join(', ')} would lose its current address, and without it no majority would be left (${left.length} of ${voters.length} voters): ${advice}`,
+  );
+}
+
+/**
+ * Throws unless both majorities are reachable now. A change that cannot be committed would block every later
+ * entry.
+ */
+function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: LeaderView): ClusterMembers {
+  const after = next.members.filter(({ role }) => role === 'voter' || role === 'joining');
+  if (after.length > membersMax) {
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `the cluster would have ${after.length} voters and the limit is ${membersMax}: remove one first, or replace it`,
+    );
+  }
+  const before = next.members.filter(({ role }) => role === 'voter' || role === 'leaving');
+  for (const [voters, when] of [
+    [before, 'before'],
+    [after, 'after'],
+  ] as const) {
+    const missing = voters.flatMap(({ nodeId }) => {
+      if (!isHeard(nodeId)) return [`${nodeId} is not responding`];
+      return isCatchingUp(nodeId) ? [`${nodeId} is recovering from disk corruption`] : [];
+    });
+    if (voters.length - missing.length > voters.length / 2) continue;
+    throw new KvorumError(
+      'CONFLICT',
+      `no majority of the ${voters.length} voters ${when} the change is available (${missing.join(', ')}): start or wait for them, or first remove those that are lost (kvorum member remove)`,
+    );
+  }
+  return next;
+}
+
+/** Peers dial the address in the entry and the node restarts with it, so it must be valid. */
+function checkAddress(address: string): void {
+  const fault = addressProblem(address);
+  if (fault !== undefined) throw new KvorumError('INVALID_ARGUMENT', `the address "${address}" ${fault}`);
+}
+
+function memberOf({ members }: ClusterMembers, nodeId: NodeId): ClusterMember {
+  const member = members.find((candidate) => candidate.nodeId === nodeId);
+  if (member !== undefined) return member;
+  const known = members.map((candidate) => candidate.nodeId).join(', ');
+  throw new KvorumError('INVALID_ARGUMENT', `there is no member ${nodeId}; the members are ${known}`);
+}

@@ -1,0 +1,158 @@
+// The join handshake between a new node and the leader, which is safe on an unencrypted connection. Both
+// sides prove that they know the token, and the cluster secret is encrypted with a key that only they can
+// derive. An eavesdropper learns nothing, even with later access to the token. Uses X25519 for key agreement,
+// HMAC-SHA256 for the proofs and AES-256-GCM for encryption.
+
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createPrivateKey,
+  createPublicKey,
+  diffieHellman,
+  hkdfSync,
+  timingSafeEqual,
+  type KeyObject,
+} from 'node:crypto';
+import { defined } from '../../base/assert.js';
+import type { Entropy, NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { packValue, unpackArray } from '../../wire/codec.js';
+import { bytesAt, checkArity, nodeIdAt, uintAt } from '../../wire/checks.js';
+import type { JoinResponse } from '../../wire/clients/responses.js';
+import type { JoinRequest } from '../../wire/clients/requests.js';
+import { decodeBootstrap, encodeBootstrap } from '../../wire/commands/entry-codec.js';
+import { entryLimits } from '../../wire/limits.js';
+import type { Membership } from '../cluster/cluster-record.js';
+import { ClusterSecret } from '../peers/secret.js';
+import type { JoinToken } from './token.js';
+
+const keyBytes = 32;
+const nonceBytes = 12;
+const tagBytes = 16;
+/** The DER prefix of a 32-byte X25519 key (RFC 8410). */
+const privateKeyPrefix = Buffer.from('302e020100300506032b656e04220420', 'hex');
+const publicKeyPrefix = Buffer.from('302a300506032b656e032100', 'hex');
+
+/** The fields of a join request that describe the joining node. */
+export type JoiningNode = Omit<
+  JoinRequest,
+  'kind' | 'requestId' | 'timeoutMs' | 'tokenId' | 'expiresMs' | 'publicKey' | 'proof'
+>;
+
+type JoinFields = Omit<JoinRequest, 'kind' | 'requestId' | 'timeoutMs'>;
+
+/** The joining node's side: builds the request and decrypts the response. */
+export class JoinHandshake {
+  readonly request: JoinFields;
+  private readonly token: JoinToken;
+  private readonly own: KeyObject;
+
+  constructor(node: JoiningNode, token: JoinToken, entropy: Entropy) {
+    this.token = token;
+    this.own = privateKeyOf(entropy.bytes(keyBytes));
+    const { tokenId, expiresMs } = token;
+    const fields = { ...node, tokenId, expiresMs, publicKey: publicBytes(this.own) };
+    this.request = { ...fields, proof: proofOf(token.key, fields) };
+  }
+
+  /** Throws `IDENTITY` if the responder does not know the token's key. */
+  open({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): Membership {
+    const key = sharedKey(this.own, publicKey, this.token.key);
+    const nonce = sealed.subarray(0, nonceBytes);
+    const tag = sealed.subarray(sealed.length - tagBytes);
+    const decipher = createDecipheriv('aes-256-gcm', key, nonce).setAuthTag(tag);
+    let bytes: Buffer;
+    try {
+      const secretPart = sealed.subarray(nonceBytes, sealed.length - tagBytes);
+      bytes = Buffer.concat([decipher.update(secretPart), decipher.final()]);
+    } catch (cause) {
+      throw new KvorumError(
+        'IDENTITY',
+        'the responding node could not prove that it belongs to the cluster that issued the token: check the address given with --join',
+        { cause },
+      );
+    }
+    return readMembership(bytes);
+  }
+}
+
+/** Whether the sender holds the token. `key` is the token's key, derived from the cluster secret. */
+export function hasValidProof(request: JoinFields, key: Uint8Array): boolean {
+  const { proof, ...fields } = request;
+  return timingSafeEqual(proof, proofOf(key, fields));
+}
+
+/**
+ * Returns a function that encrypts the membership for the joining node. The key is derived first, so that an
+ * unusable public key throws `IDENTITY` before the node is added.
+ */
+export function sealFor(
+  { publicKey }: Pick<JoinRequest, 'publicKey'>,
+  tokenKey: Uint8Array,
+  entropy: Entropy,
+): (membership: Membership) => Pick<JoinResponse, 'publicKey' | 'sealed'> {
+  const own = privateKeyOf(entropy.bytes(keyBytes));
+  const key = sharedKey(own, publicKey, tokenKey);
+  const nonce = entropy.bytes(nonceBytes);
+  return (membership) => {
+    const cipher = createCipheriv('aes-256-gcm', key, nonce);
+    const secretPart = Buffer.concat([cipher.update(writeMembership(membership)), cipher.final()]);
+    return {
+      publicKey: publicBytes(own),
+      sealed: new Uint8Array(Buffer.concat([nonce, secretPart, cipher.getAuthTag()])),
+    };
+  };
+}
+
+function proofOf(key: Uint8Array, fields: Omit<JoinFields, 'proof'>): Uint8Array {
+  const { name, instanceId, address, isLearner, replaces, formatLevelMax } = fields;
+  const { tokenId, expiresMs, publicKey } = fields;
+  const of = [name, instanceId, address, isLearner, replaces, formatLevelMax, tokenId, expiresMs, publicKey];
+  return new Uint8Array(
+    createHmac('sha256', key)
+      .update(packValue(['kvorum join', ...of]))
+      .digest(),
+  );
+}
+
+function sharedKey(own: KeyObject, other: Uint8Array, tokenKey: Uint8Array): Uint8Array {
+  let shared: Buffer;
+  try {
+    const publicKey = createPublicKey({
+      key: Buffer.concat([publicKeyPrefix, other]),
+      format: 'der',
+      type: 'spki',
+    });
+    shared = diffieHellman({ privateKey: own, publicKey });
+  } catch (cause) {
+    throw new KvorumError('IDENTITY', 'the other side of the join handshake sent an unusable public key', {
+      cause,
+    });
+  }
+  return new Uint8Array(hkdfSync('sha256', shared, tokenKey, 'kvorum join', keyBytes));
+}
+
+function privateKeyOf(seed: Uint8Array): KeyObject {
+  return createPrivateKey({ key: Buffer.concat([privateKeyPrefix, seed]), format: 'der', type: 'pkcs8' });
+}
+
+function publicBytes(key: KeyObject): Uint8Array {
+  const der = createPublicKey(key).export({ format: 'der', type: 'spki' });
+  return new Uint8Array(der.subarray(publicKeyPrefix.length));
+}
+
+function writeMembership({ formation, secret, memberId, members }: Membership): Uint8Array {
+  const { index, payload } = defined(members, 'the membership for a joining node');
+  return packValue([memberId, secret.forMember(), encodeBootstrap(formation), index, payload]);
+}
+
+function readMembership(bytes: Uint8Array): Membership {
+  const positions = unpackArray(bytes);
+  checkArity(positions, 5, 'membership');
+  const memberId: NodeId = nodeIdAt(positions, 0, 'memberId');
+  const secret = new ClusterSecret(bytesAt(positions, 1, 'secret', keyBytes, keyBytes));
+  const formation = decodeBootstrap(bytesAt(positions, 2, 'formation', entryLimits.formationBytesMax));
+  const payload = new Uint8Array(bytesAt(positions, 4, 'members', entryLimits.formationBytesMax));
+  return { formation, secret, memberId, members: { index: uintAt(positions, 3, 'membersIndex'), payload } };
+}

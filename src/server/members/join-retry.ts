@@ -1,0 +1,24 @@
+// Checks that a repeated join request has the same options as the original, which a retry cannot change.
+
+import type { ClusterMember } from '../../wire/commands/members.js';
+import { isInstanceOf } from '../../wire/node-id.js';
+
+type Joined = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
+  readonly role: ClusterMember['role'] | undefined;
+};
+
+/** Describes how a member without a vote joined, if `requested` differs from that; otherwise `undefined`. */
+export function describeJoinMismatch(
+  { nodeId, role, replaces }: Joined,
+  requested: { readonly isLearner: boolean; readonly replaces: string | undefined },
+): string | undefined {
+  // A voter has been promoted since, so its original options no longer matter.
+  if (role !== 'newcomer' && role !== 'learner') return undefined;
+  const replacesSame =
+    replaces === undefined || requested.replaces === undefined
+      ? replaces === requested.replaces
+      : isInstanceOf(replaces, requested.replaces);
+  if ((role === 'learner') === requested.isLearner && replacesSame) return undefined;
+  const replacing = replaces === undefined ? 'neither --replace nor --learner' : `--replace ${replaces}`;
+  return `node ${nodeId} has already joined with ${role === 'learner' ? '--learner' : replacing}`;
+}

@@ -1,0 +1,136 @@
+// Revokes the leases of anonymous clients once client certificates become mandatory, since any client can use
+// such a lease. The leader revokes them through the log as the anonymous principal, so all members agree and
+// owned leases cannot be affected. The count is logged before any is revoked. Nothing is revoked in a cluster
+// that always required certificates, where leases that predate principals in the log also have no owner.
+
+import { toByteString } from '../../base/bytes.js';
+import type { Disk, Entropy, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { ClientOperation, LeaseId } from '../../kv/commands.js';
+import { commandLevels } from '../../kv/format-level.js';
+import type { StateMachine } from '../../kv/state-machine.js';
+import {
+  clearAnonymousMarker,
+  hasAnonymousMarker,
+  writeAnonymousMarker,
+} from '../../storage/data-dir/anonymous-marker.js';
+import { encodeCommand } from '../../wire/commands/command-codec.js';
+import type { NodeEvent } from '../events.js';
+import { anonymous, type Caller } from '../api/caller.js';
+import type { ServerNode } from '../node.js';
+
+export interface AnonymousLeasesOptions {
+  readonly timers: Timers;
+  readonly entropy: Entropy;
+  readonly report: Report<NodeEvent>;
+  /** The data directory. */
+  readonly disk: Disk;
+  readonly node: Pick<ServerNode, 'raft' | 'stateMachine'> & {
+    readonly local: Pick<ServerNode['local'], 'request'>;
+  };
+  /** Clients may connect without a certificate. */
+  readonly areLetIn: boolean;
+}
+
+const checkIntervalMs = 5_000;
+/** The number of leases revoked per check, and read per page. */
+const batchSize = 1_000;
+const writeTimeoutMs = 10_000;
+
+/** A caller that discards responses. The next check finds any leases that remain. */
+const discardingCaller: Caller = {
+  principal: anonymous,
+  limits: { requestsMax: Infinity, streamsMax: 0 },
+  address: '',
+  knowsSlots: false,
+  isGone: false,
+  writableBytes: Infinity,
+  isCancelled: () => false,
+  respond: () => undefined,
+};
+
+export class AnonymousLeases {
+  private readonly options: AnonymousLeasesOptions;
+  private hasWarned = false;
+  private timer: TimerHandle;
+
+  constructor(options: AnonymousLeasesOptions) {
+    this.options = options;
+    this.check();
+  }
+
+  /**
+   * Warns in advance when a reloaded cluster file will require client certificates after the next restart.
+   */
+  warnBeforeRestart(): void {
+    const { areLetIn, node, report } = this.options;
+    const leases = idsOf(node.stateMachine)?.length ?? 0;
+    if (areLetIn && leases > 0) report({ kind: 'anonymousLeasesEnd', leases, isAtRestart: true });
+  }
+
+  stop(): void {
+    this.options.timers.clear(this.timer);
+  }
+
+  private check(): void {
+    this.timer = this.options.timers.set(checkIntervalMs, () => this.check());
+    const { areLetIn, disk } = this.options;
+    try {
+      if (areLetIn) writeAnonymousMarker(disk);
+      else if (hasAnonymousMarker(disk)) this.revokeAll(disk);
+    } catch {
+      // Disk errors are reported elsewhere. The next check retries.
+    }
+  }
+
+  private revokeAll(disk: Disk): void {
+    const { node, report } = this.options;
+    const { raft, stateMachine } = node;
+    if (raft?.leaderId === undefined || stateMachine === undefined) return;
+    // Below this level no lease has an owner, so anonymous leases cannot be identified.
+    if (stateMachine.formatLevel < commandLevels.principal) {
+      clearAnonymousMarker(disk);
+      return;
+    }
+    const ids = idsOf(stateMachine);
+    if (ids === undefined) return;
+    if (!this.hasWarned && ids.length > 0) {
+      this.hasWarned = true;
+      report({ kind: 'anonymousLeasesEnd', leases: ids.length, isAtRestart: false });
+      return;
+    }
+    // Only a leader that has applied an entry of its own term knows all leases.
+    if (raft.role !== 'leader' || stateMachine.appliedTerm !== raft.currentTerm) return;
+    if (ids.length === 0) clearAnonymousMarker(disk);
+    else this.revoke(ids.slice(0, batchSize), stateMachine.clusterTimeMs);
+  }
+
+  private revoke(leaseIds: readonly LeaseId[], createdClusterTimeMs: number): void {
+    const { node, entropy } = this.options;
+    const sessionId = toByteString(entropy.bytes(16));
+    const operations: ClientOperation[] = leaseIds.map((leaseId) => ({ kind: 'revokeLease', leaseId }));
+    operations.push({ kind: 'closeSession' });
+    operations.forEach((operation, before) => {
+      const session = { sessionId, createdClusterTimeMs, sequence: before + 1, acknowledgedThrough: before };
+      const command = encodeCommand({ kind: 'client', session, operation });
+      node.local.request(discardingCaller, {
+        kind: 'write',
+        requestId: before + 1,
+        timeoutMs: writeTimeoutMs,
+        command,
+      });
+    });
+  }
+}
+
+/** The ids of all leases without an owner; `undefined` if they cannot be read right now. */
+function idsOf(state: StateMachine | undefined): LeaseId[] | undefined {
+  const ids: LeaseId[] = [];
+  for (let after = 0; ;) {
+    const found = state?.leasesAfter(after, batchSize);
+    if (found === undefined) return undefined;
+    for (const { id, owner } of found) if (owner === undefined) ids.push(id);
+    const last = found.at(-1);
+    if (last === undefined) return ids;
+    after = last.id;
+  }
+}

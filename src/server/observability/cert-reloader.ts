@@ -1,0 +1,166 @@
+// Reloads the certificates of a running node when a file changes or on request, and warns before they expire.
+// Unusable files change nothing and are retried, since a certificate may just not be valid yet. New entries
+// of the deny list take effect even if the other files are unusable.
+
+import type { X509Certificate } from 'node:crypto';
+import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import { fingerprintOf } from '../../certificates/verify.js';
+import { expiryMsOf, oneLine } from '../../certificates/x509.js';
+import type { TlsPolicy } from '../../transport/tls-policy.js';
+import type { NodeEvent } from '../events.js';
+
+export interface CertificateReloaderOptions {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly report: Report<NodeEvent>;
+  /** Throws for files that cannot be used. */
+  readonly load: () => TlsPolicy;
+  /** Loads only the deny list. Throws if it is unusable. */
+  readonly loadDenied: () => ReadonlySet<string>;
+  /** A string that changes whenever a file changes. */
+  readonly version: () => string;
+  readonly use: (policy: TlsPolicy) => void;
+}
+
+/** The polling interval for file changes. */
+const pollIntervalMs: Millis = 5_000;
+const dayMs: Millis = 86_400_000;
+/** The log warns this many days before expiry. */
+const warnedDays = [30, 7, 1] as const;
+
+export class CertificateReloader {
+  private readonly options: CertificateReloaderOptions;
+  /** The policy in use. */
+  private policy: TlsPolicy;
+  private version: string;
+  /** The last threshold of `warnedDays` that was logged, by certificate fingerprint. */
+  private readonly warned = new Map<string, number>();
+  /** Why the current files are unusable, if they are. */
+  private fault: string | undefined;
+  private timer: TimerHandle;
+
+  /** `policy` is the loaded policy in use, and `version` that of its files before they were read. */
+  constructor(options: CertificateReloaderOptions, policy: TlsPolicy, version: string) {
+    this.options = options;
+    this.policy = policy;
+    this.version = version;
+    this.poll();
+  }
+
+  /** Time until the node's certificate expires; negative once it has. */
+  get leftMs(): Millis {
+    return (this.policy.credentials.expiresAtMs ?? Infinity) - this.options.clock.wallMs();
+  }
+
+  /**
+   * The trusted CAs and the intermediates of the node's chain, by SHA-256 fingerprint, with the time until
+   * each expires.
+   */
+  get authorities(): { readonly label: string; readonly leftMs: Millis }[] {
+    const { cas: authorities, chain } = this.policy.credentials;
+    const all = [...authorities, ...(chain?.path.slice(1) ?? [])];
+    const distinct = new Map(all.map((one) => [fingerprintOf(one), this.leftMsOf(one)]));
+    return [...distinct].map(([label, leftMs]) => ({ label, leftMs }));
+  }
+
+  /** Warnings for the status; empty if there are none. */
+  get trouble(): string {
+    const expiry = this.expiryWarning;
+    if (this.fault === undefined) return expiry;
+    return `certificate reload failed; the previous certificates are in use: ${this.fault}${expiry === '' ? '' : `; ${expiry}`}`;
+  }
+
+  /** Reads the files again, whether they have changed or not. */
+  read(): void {
+    this.version = this.options.version();
+    const fault = this.reload();
+    if (fault !== undefined) this.options.report({ kind: 'certificatesRefused', error: fault });
+  }
+
+  /** Returns why the files cannot be used, if so. */
+  private reload(): string | undefined {
+    const { load, use, report } = this.options;
+    try {
+      const policy = load();
+      use(policy);
+      this.policy = policy;
+      this.fault = undefined;
+      this.warned.clear();
+      report({ kind: 'certificatesRead', daysLeft: Math.floor(this.leftMs / dayMs) });
+    } catch (error) {
+      this.fault = (error as Error).message;
+      this.denyMore();
+    }
+    return this.fault;
+  }
+
+  /**
+   * Applies new deny list entries when the other files are unusable, for example after the certificate has
+   * expired. Entries are removed only by a successful reload.
+   */
+  private denyMore(): void {
+    const { credentials, rules, clients } = this.policy;
+    let denied: ReadonlySet<string>;
+    try {
+      denied = new Set([...rules.denied, ...this.options.loadDenied()]);
+    } catch {
+      // The failed reload has already been reported.
+      return;
+    }
+    if (denied.size === rules.denied.size) return;
+    this.policy = { credentials, rules: { ...rules, denied }, clients };
+    this.options.use(this.policy);
+  }
+
+  stop(): void {
+    this.options.timers.clear(this.timer);
+  }
+
+  private leftMsOf(certificate: X509Certificate): Millis {
+    return expiryMsOf(certificate) - this.options.clock.wallMs();
+  }
+
+  /**
+   * The certificates whose expiry would stop new connections, the earliest first: the own chain, and other
+   * trusted CAs, which may sign clients. Such a CA is left out once it has expired or has a successor of the
+   * same name, because bundles keep old CAs.
+   */
+  private get watched(): X509Certificate[] {
+    const { cas: authorities, chain } = this.policy.credentials;
+    const isReplaced = (one: X509Certificate): boolean =>
+      authorities.some((other) => other.subject === one.subject && expiryMsOf(other) > expiryMsOf(one));
+    const isDue = (one: X509Certificate): boolean => this.leftMsOf(one) <= warnedDays[0] * dayMs;
+    const others = authorities.filter((one) => isDue(one) && this.leftMsOf(one) >= 0 && !isReplaced(one));
+    return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => expiryMsOf(a) - expiryMsOf(b));
+  }
+
+  private get expiryWarning(): string {
+    const [first] = this.watched;
+    const days = first === undefined ? Infinity : this.leftMsOf(first) / dayMs;
+    if (first === undefined || days > warnedDays[1]) return '';
+    if (first !== this.policy.credentials.certificate) {
+      const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
+      return `the CA certificate ${oneLine(first.subject)} ${when}`;
+    }
+    if (days < 0) return 'the certificate of this node has expired: run kvorum cert renew';
+    return `the certificate of this node expires in ${days.toFixed(1)} days`;
+  }
+
+  private warnOfExpiry(certificate: X509Certificate): void {
+    const leftMs = this.leftMsOf(certificate);
+    const fingerprint = fingerprintOf(certificate);
+    const due = warnedDays.findLast((days) => leftMs <= days * dayMs);
+    if (due === undefined || due >= (this.warned.get(fingerprint) ?? Infinity)) return;
+    this.warned.set(fingerprint, due);
+    const isOwn = certificate === this.policy.credentials.certificate;
+    const which = isOwn ? {} : { authority: oneLine(certificate.subject), fingerprint };
+    this.options.report({ kind: 'certificateEnds', daysLeft: Math.floor(leftMs / dayMs), ...which });
+  }
+
+  private poll(): void {
+    if (this.options.version() !== this.version) this.read();
+    else if (this.fault !== undefined) this.reload();
+    for (const certificate of this.watched) this.warnOfExpiry(certificate);
+    this.timer = this.options.timers.set(pollIntervalMs, () => this.poll());
+  }
+}

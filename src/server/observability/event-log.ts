@@ -1,0 +1,154 @@
+// Writes a node's events as rate-limited log lines. When a window's limit is exceeded, one more line at its
+// end reports how many were omitted. Events are grouped by their declaration (log-messages.ts), never by their
+// text. Each line carries its event kind for programs that parse logs.
+
+import type { Clock, LogFields, Logger, Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { NodeEvent } from '../events.js';
+import { logMessageOf, type LogMessage } from './log-messages.js';
+
+interface RateLimit {
+  readonly lines: number;
+  readonly windowMs: Millis;
+}
+
+/** The limit per event kind. */
+const ofKind: RateLimit = { lines: 20, windowMs: 10_000 };
+/** The limit per event kind and source. */
+const ofSource: RateLimit = { lines: 1, windowMs: 10_000 };
+/** The limit per kind for events that anyone who can reach the port can trigger. */
+const byAnyone: RateLimit = { lines: 3, windowMs: 60_000 };
+/**
+ * The length limit for the message and each field of such an event, whose text is partly untrusted. It fits
+ * the reason, subject, issuer and expiry of a rejected certificate.
+ */
+const untrustedLengthMax = 220;
+/** The number of sources tracked at once. Further sources share one window. */
+const sourcesMax = 256;
+
+/** The fields that every line has, and the name that an event's own field gets instead. */
+const reservedNames = new Map([
+  ['level', 'eventLevel'],
+  ['time', 'eventTime'],
+  ['msg', 'eventMsg'],
+  ['node', 'eventNode'],
+  ['event', 'eventName'],
+]);
+
+interface Window {
+  readonly name: string;
+  readonly limit: RateLimit;
+  readonly startedMs: Millis;
+  written: number;
+  omitted: number;
+  /** The last omitted event. */
+  last: NodeEvent | undefined;
+  timer: TimerHandle;
+}
+
+export interface EventLogOptions {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+export class EventLog {
+  private readonly options: EventLogOptions;
+  /** By kind, or by kind and source. */
+  private readonly windows = new Map<string, Window>();
+
+  constructor(options: EventLogOptions) {
+    this.options = options;
+  }
+
+  write(event: NodeEvent): void {
+    const line = logMessageOf(event);
+    const window = this.windowOf(event, line);
+    if (window.written < window.limit.lines) {
+      window.written++;
+      this.emit(event, line);
+    } else {
+      window.omitted++;
+      window.last = event;
+      if (window.omitted === 1) this.endLater(window);
+    }
+  }
+
+  /** Writes the summaries of all windows with omitted events. */
+  close(): void {
+    for (const window of this.windows.values()) if (window.omitted > 0) this.end(window);
+  }
+
+  private windowOf(event: NodeEvent, line: LogMessage<NodeEvent>): Window {
+    const nowMs = this.options.clock.nowMs();
+    const source = line.byAnyone === true ? undefined : line.source?.(event);
+    let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
+    let window = this.current(name, nowMs);
+    if (window !== undefined) return window;
+    if (source !== undefined && this.windows.size >= sourcesMax) {
+      for (const [other] of this.windows) this.current(other, nowMs);
+      if (this.windows.size >= sourcesMax) {
+        name = event.kind;
+        window = this.current(name, nowMs);
+        if (window !== undefined) return window;
+      }
+    }
+    const limit = line.byAnyone === true ? byAnyone : source === undefined ? ofKind : ofSource;
+    window = { name, limit, startedMs: nowMs, written: 0, omitted: 0, last: undefined, timer: undefined };
+    this.windows.set(name, window);
+    return window;
+  }
+
+  /** The window of that name, if it has not ended. */
+  private current(name: string, nowMs: Millis): Window | undefined {
+    const window = this.windows.get(name);
+    if (window === undefined || nowMs - window.startedMs < window.limit.windowMs) return window;
+    this.end(window);
+    return undefined;
+  }
+
+  private endLater(window: Window): void {
+    const { startedMs, limit } = window;
+    const leftMs = startedMs + limit.windowMs - this.options.clock.nowMs();
+    window.timer = this.options.timers.set(Math.max(0, leftMs), () => this.end(window));
+  }
+
+  private end({ name, omitted, last, limit, timer }: Window): void {
+    this.windows.delete(name);
+    if (timer !== undefined) this.options.timers.clear(timer);
+    if (last === undefined) return;
+    const more = omitted.toLocaleString('en');
+    const seconds = limit.windowMs / 1_000;
+    this.emit(last, logMessageOf(last), omitted, `; ${more} more like this in the last ${seconds} s`);
+  }
+
+  private emit(event: NodeEvent, line: LogMessage<NodeEvent>, omitted = 0, count = ''): void {
+    const { kind, ...held } = event;
+    const eventFields: LogFields = line.fields === undefined ? held : line.fields(event);
+    const isUntrusted = line.byAnyone === true;
+    const fields: LogFields = {
+      event: kind,
+      ...withoutReserved(isUntrusted ? truncateFields(eventFields) : eventFields),
+    };
+    const message = line.text(event);
+    const text = `${isUntrusted ? truncate(message) : message}${count}`;
+    this.options.logger[line.level](omitted === 0 ? fields : { ...fields, omitted }, text);
+  }
+}
+
+/** pino writes a field beside its own of the same name, and a JSON parser then keeps the wrong one. */
+function withoutReserved(fields: LogFields): LogFields {
+  const entries = Object.entries(fields).map(([name, value]) => [reservedNames.get(name) ?? name, value]);
+  return Object.fromEntries(entries) as LogFields;
+}
+
+function truncate(message: string): string {
+  return message.length <= untrustedLengthMax ? message : `${message.slice(0, untrustedLengthMax)}…`;
+}
+
+function truncateFields(fields: LogFields): LogFields {
+  const short = Object.entries(fields).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? truncate(value) : value,
+  ]);
+  return Object.fromEntries(short) as LogFields;
+}

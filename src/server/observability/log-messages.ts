@@ -1,0 +1,499 @@
+// The log level, message and fields of each event. Messages are for people and may change; programs should
+// match the `event` field of a line (event-log.ts).
+
+import type { LogFields } from '../../base/env.js';
+import { raftSettings } from '../../raft/config.js';
+import type { EventOf, NodeEvent, NodeEventKind } from '../events.js';
+import { removalReasons } from '../snapshots/stats.js';
+
+export interface LogMessage<E extends NodeEvent> {
+  readonly level: 'debug' | 'info' | 'warn' | 'error';
+  text(event: E): string;
+  /** The structured fields of the line. Default: all fields of the event. */
+  fields?(event: E): LogFields;
+  /**
+   * The rate limit key, such as a peer or the disk, for an event that one source can repeat indefinitely.
+   * Each source gets one line per window, plus a count of those omitted. Without it, the event kind shares
+   * one larger limit.
+   */
+  source?(event: E): string;
+  /**
+   * Anyone who can reach the port can trigger the event, from any number of addresses, so the event kind
+   * shares one strict rate limit.
+   */
+  readonly byAnyone?: true;
+}
+
+const none = (): LogFields => ({});
+const ofDisk = (): string => 'disk';
+const ofPeer = ({ peer }: { readonly peer: string }): string => peer;
+const detailsOf = ({ details }: { readonly details: LogFields }): LogFields => ({ ...details });
+
+const logMessages = {
+  // The process.
+  nodeStarted: { level: 'info', text: () => 'node started' },
+  ownNameUnknown: {
+    level: 'warn',
+    text: () => 'the listen host name does not resolve yet; retrying',
+    source: ({ listen }) => listen,
+  },
+  descriptorsPlanned: {
+    level: 'info',
+    text: ({ clientsMax, isWhole, limit, limitFrom, reserved }) => {
+      const advice = isWhole ? 'set by limits.clientsMax' : 'raise ulimit -n for more clients';
+      return `accepting at most ${clientsMax} clients at once (${advice}); the file descriptor limit is ${limit} (from ${limitFrom}), of which ${reserved} are reserved`;
+    },
+    fields: ({ clientsMax, strangersMax, reserved, limit }) => ({
+      clientsMax,
+      strangersMax,
+      reserved,
+      limit,
+    }),
+  },
+  nodeFailed: {
+    level: 'error',
+    text: ({ message }) => `stopping after a fatal error: ${message}`,
+    fields: ({ code, isOutOfSpace, stack }) => ({ code, isOutOfSpace, stack }),
+  },
+  diskUnanswered: {
+    level: 'warn',
+    text: () => 'shutdown is waiting for disk I/O; the data directory stays locked until it completes',
+  },
+  logLinesLost: {
+    level: 'warn',
+    text: ({ lines }) =>
+      `${lines.toLocaleString('en')} log lines were dropped because the output could not keep up`,
+  },
+  folderNotClosed: { level: 'warn', text: () => 'failed to close the data directory' },
+  // Bootstrap and configuration.
+  formingWaits: {
+    level: 'info',
+    text: () => 'waiting for all members to connect before bootstrapping the cluster',
+  },
+  replicaStarted: { level: 'info', text: () => 'started as a cluster member' },
+  fileListsNoMember: {
+    level: 'warn',
+    text: () => 'the cluster file lists a node that is not a member; editing the file does not add members',
+  },
+  fileMovesMember: {
+    level: 'warn',
+    text: () => 'the cluster file or --address gives a member a different address from the recorded one',
+  },
+  clusterFileRead: { level: 'info', text: () => 'reloaded the cluster file' },
+  clusterFileRefused: {
+    level: 'error',
+    text: () => 'failed to reload the cluster file; keeping the previous configuration',
+  },
+  memberMoved: { level: 'info', text: () => 'member address changed' },
+  settingsNeedRestart: {
+    level: 'warn',
+    text: () => 'some changed settings take effect only after this node restarts',
+  },
+  certificatesRead: {
+    level: 'info',
+    text: ({ daysLeft }) =>
+      `reloaded the certificates; the certificate of this node expires in ${daysLeft} days`,
+  },
+  certificatesRefused: {
+    level: 'error',
+    text: ({ error }) => `failed to reload the certificates; keeping the previous ones: ${error}`,
+  },
+  certificateEnds: {
+    level: 'warn',
+    text: ({ daysLeft, authority }) => {
+      if (authority !== undefined) {
+        const when = daysLeft < 0 ? 'has expired' : `expires in ${daysLeft} days`;
+        return `the CA certificate ${authority} ${when}, and with it every certificate below it: renew or replace the CA`;
+      }
+      return daysLeft < 0
+        ? 'the certificate of this node has expired, so new connections fail: run kvorum cert renew'
+        : `the certificate of this node expires in ${daysLeft} days: run kvorum cert renew`;
+    },
+  },
+  trustLost: {
+    level: 'warn',
+    text: ({ closed }) => `closed ${closed} connections whose certificates are no longer trusted`,
+  },
+  listensInTheOpen: {
+    level: 'warn',
+    text: ({ listen }) => `client authentication is off: anyone who can reach ${listen} has full access`,
+  },
+  anonymousLeasesEnd: {
+    level: 'warn',
+    text: ({ leases, isAtRestart }) =>
+      `client certificates are required: ${leases} leases of anonymous clients will be revoked and their keys deleted ${isAtRestart ? 'when the nodes restart with this cluster file' : 'in a few seconds'}`,
+  },
+  // Corruption and repair.
+  scrubStarted: { level: 'info', text: () => 'scrub started' },
+  scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },
+  scrubInterrupted: { level: 'warn', text: () => 'the scrub ended without a result' },
+  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption; stopping this node' },
+  damageNoted: {
+    level: 'error',
+    text: ({ damage }) =>
+      damage.what === 'history'
+        ? 'the log has diverged; this node will not start until an operator chooses which history to keep'
+        : 'corruption recorded; the next start will repair this node from the other members',
+    fields: ({ damage }) => ({ ...damage }),
+  },
+  damageNotNoted: {
+    level: 'error',
+    text: ({ error }) => `failed to record the corruption for the next start: ${error}`,
+    fields: ({ damage }) => ({ ...damage }),
+  },
+  damageFound: {
+    level: 'error',
+    text: ({ damage, keepsStore, missing }) => {
+      const kept = keepsStore
+        ? 'the store is intact and will be kept'
+        : 'all data will be copied from the other members';
+      return `recovering from corruption: ${damage.message}; waiting for ${missing.join(', ')} before rejoining; ${kept}`;
+    },
+    fields: ({ damage, missing }) => ({ damaged: damage.what, folder: damage.name, missing }),
+  },
+  repairWaits: {
+    level: 'warn',
+    text: ({ missing }) =>
+      `still recovering: start ${missing.join(', ')}, or replace members that are permanently lost`,
+  },
+  repairImpossible: {
+    level: 'error',
+    text: ({ damaged }) => {
+      const reason =
+        damaged.length === 0
+          ? 'this member may have committed entries that no other member has'
+          : `${damaged.join(', ')} also lost data, and the intact members are not a majority`;
+      return `cannot recover automatically: ${reason}; restore one of the corrupt data directories, or restore from a backup`;
+    },
+  },
+  repairBegins: {
+    level: 'info',
+    text: ({ what, term }) =>
+      `all required members responded: replacing the corrupt ${what}; this node rejoins at term ${term} and will vote again once it has caught up`,
+    fields: ({ term }) => ({ term }),
+  },
+  storeRebuildStarted: {
+    level: 'warn',
+    text: ({ store, bytes }) =>
+      `the store ${store} was opened by an older release: rebuilding and verifying it before the node starts, which needs up to ${bytes} bytes of free disk`,
+    fields: ({ store, bytes }) => ({ store, bytes }),
+  },
+  storeRebuilt: {
+    level: 'info',
+    text: ({ store, tookMs }) => `the store was rebuilt as ${store} and verified in ${tookMs} ms`,
+    fields: ({ store, tookMs }) => ({ store, tookMs }),
+  },
+  repairHasNoRoom: {
+    level: 'error',
+    text: ({ error, againMs }) =>
+      `not enough disk space to repair this node: ${error}; free some space (retrying every ${againMs} ms)`,
+    fields: none,
+    source: ofDisk,
+  },
+  catchingUp: {
+    level: 'info',
+    text: ({ leaderId, appliedIndex }) => {
+      const waits = leaderId === undefined ? 'no leader is known' : `node ${leaderId} is the leader`;
+      return `still catching up and not voting: ${waits}, applied through ${appliedIndex}`;
+    },
+    fields: ({ leaderId = null, appliedIndex, lastIndex }) => ({ leaderId, appliedIndex, lastIndex }),
+  },
+  votesAgain: {
+    level: 'info',
+    text: () => 'repair complete: this node has caught up and votes again',
+  },
+  peerReset: {
+    level: 'warn',
+    text: ({ peer }) =>
+      `node ${peer} lost acknowledged entries to disk corruption; they will be replicated to it again`,
+  },
+  // Divergence between members.
+  historiesDiffer: {
+    level: 'error',
+    text: ({ contradiction: { memberId, leaderId, index, term } }) =>
+      `logs have diverged: node ${memberId} committed entry ${index}, which does not match the log of node ${leaderId}, the leader of term ${term}; a member's disk was rolled back and acknowledged writes are lost`,
+    fields: ({ contradiction }) => ({ ...contradiction }),
+    source: ({ contradiction: { memberId } }) => memberId,
+  },
+  stateHashesDiffer: {
+    level: 'error',
+    text: ({ difference: { index, hashes } }) => {
+      const list = hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
+      return `state hashes differ after entry ${index}: ${list}; a member that differs from the majority will stop`;
+    },
+    fields: ({ difference: { index } }) => ({ index }),
+  },
+  stateHashesAgree: {
+    level: 'info',
+    text: ({ index }) => `state hashes of all members match again after entry ${index}`,
+  },
+  // Leadership.
+  electionBegun: { level: 'info', text: ({ term }) => `starting an election in term ${term}` },
+  leaderChanged: {
+    level: 'info',
+    text: ({ leaderId, isLeader }) => {
+      if (isLeader) return 'this node is the leader';
+      return leaderId === undefined ? 'no leader' : `node ${leaderId} is the leader`;
+    },
+    fields: ({ leaderId = null, term }) => ({ leaderId, term }),
+  },
+  noLeader: {
+    level: 'warn',
+    text: ({ forMs, reasons }) => `no leader for ${forMs} ms: ${reasons}`,
+    fields: ({ forMs }) => ({ forMs }),
+  },
+  // Slowness.
+  diskSlow: {
+    level: 'warn',
+    text: ({ syncMs }) =>
+      `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
+    source: ofDisk,
+  },
+  diskHung: {
+    level: 'error',
+    text: ({ forMs }) =>
+      `the disk is stalled: a sync has taken ${forMs} ms so far; this node will not lead until it completes`,
+    source: ofDisk,
+  },
+  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: ofDisk },
+  roundTripLong: {
+    level: 'warn',
+    text: ({ peer, roundTripMs, electionTimeoutMsMin }) => {
+      const timeoutMs = 10 * roundTripMs;
+      // Never suggest a value that the next start would reject. Network latency cannot explain such a delay
+      // anyway.
+      const isSettable = 2 * timeoutMs <= raftSettings.electionTimeoutMsMax.max;
+      const advice = isSettable
+        ? `set it to ${timeoutMs} and raft.electionTimeoutMsMax to twice that on all nodes`
+        : 'too high for network latency; check for CPU starvation or a network fault';
+      return `a round trip to node ${peer} takes ${roundTripMs} ms, more than a third of raft.electionTimeoutMsMin (${electionTimeoutMsMin} ms): ${advice}`;
+    },
+    source: ofPeer,
+  },
+  handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
+  // Members.
+  membersChanged: {
+    level: 'info',
+    text: ({ voters, learners }) => {
+      const others = learners.length === 0 ? '' : `; learners: ${learners.join(', ')}`;
+      return `membership changed; voters: ${voters.join(', ')}${others}`;
+    },
+  },
+  memberChangeRefused: {
+    level: 'warn',
+    text: ({ reason }) => `membership change rejected: ${reason}`,
+    fields: ({ code }) => ({ code }),
+    byAnyone: true,
+  },
+  // The format level.
+  formatRaised: { level: 'info', text: ({ from, to }) => `format level upgraded from ${from} to ${to}` },
+  formatRaiseRefused: {
+    level: 'warn',
+    text: ({ level, reason }) => `upgrade to format level ${level} rejected: ${reason}`,
+    fields: ({ level, code }) => ({ formatLevel: level, code }),
+    byAnyone: true,
+  },
+  // Space.
+  diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: rejecting puts' },
+  diskHasRoom: { level: 'warn', text: () => 'disk space is available again' },
+  stagingRoomLow: {
+    level: 'warn',
+    text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
+    source: ofDisk,
+  },
+  stagingHasRoom: {
+    level: 'info',
+    text: () => 'disk space is available again: accepting snapshots',
+    source: ofDisk,
+  },
+  logRoomLow: { level: 'warn', text: () => 'not enough disk space to prepare the next log segment' },
+  logRoomAgain: { level: 'info', text: () => 'the log has enough disk space again' },
+  // Links.
+  peerLinkClosed: {
+    level: 'warn',
+    text: ({ message }) => `peer link closed: ${message}`,
+    byAnyone: true,
+    fields: ({ link, code }) => ({ link, code }),
+  },
+  memberElsewhere: {
+    level: 'warn',
+    text: ({ peer, dialed, from }) =>
+      `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
+    source: ofPeer,
+  },
+  peerTwice: {
+    level: 'error',
+    text: ({ peer }) =>
+      `two processes are running as node ${peer}: stop the one that uses a copy of the data directory`,
+    fields: ({ peer }) => ({ peer }),
+    source: ofPeer,
+  },
+  termRefused: {
+    level: 'error',
+    text: ({ peer, term, known }) =>
+      `node ${peer} sent term ${term}, far above ${known}: ignoring it unless a handshake confirms it; if this repeats, check that node's memory and network`,
+    fields: ({ peer, term, known }) => ({ peer, term, known }),
+    source: ofPeer,
+  },
+  frameNotEncoded: { level: 'error', text: () => 'failed to encode a frame' },
+  streamFailed: {
+    level: 'error',
+    text: ({ reason }) => `a stream failed: ${reason}`,
+    source: ({ topic }) => topic,
+  },
+  clientClosed: {
+    level: 'debug',
+    text: ({ message }) => `client connection closed: ${message}`,
+    fields: ({ link, code }) => ({ link, code }),
+  },
+  peerUnreachable: { level: 'debug', text: () => 'peer cannot be reached' },
+  linkGone: { level: 'debug', text: () => 'link closed' },
+  peerRefused: {
+    level: 'warn',
+    text: ({ peerId, reason }) => `cannot connect to node ${peerId}: ${reason}`,
+    fields: ({ peerId, address }) => ({ peer: peerId, address }),
+    source: ({ peerId }) => peerId,
+  },
+  certificateRefused: {
+    level: 'warn',
+    text: ({ address, reason }) => `rejected a connection from ${address}: ${reason}`,
+    byAnyone: true,
+  },
+  // Watches.
+  watchFellBehind: { level: 'debug', text: () => 'a watch fell behind and will catch up from history' },
+  historyTold: {
+    level: 'debug',
+    text: ({ watches, caughtUp }) => `sent history to ${watches} watches; ${caughtUp} have caught up`,
+  },
+  buffersFull: {
+    level: 'warn',
+    text: ({ heldBytes, bytesMax, closed }) =>
+      `connections buffered ${heldBytes} bytes, over limits.bufferedBytesMax (${bytesMax}): closed the ${closed} with the largest buffers`,
+    byAnyone: true,
+  },
+  httpServerFailed: { level: 'error', text: () => 'HTTP server failed' },
+  httpRequestFailed: { level: 'error', text: () => 'HTTP request failed', byAnyone: true },
+  // Snapshots.
+  snapshotSendBegun: {
+    level: 'info',
+    text: ({ peer }) => `sending a snapshot to node ${peer}`,
+    source: ofPeer,
+  },
+  snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
+  snapshotSendFailed: {
+    level: 'warn',
+    text: ({ peer, reason }) => `failed to send a snapshot to node ${peer}: ${reason}`,
+    fields: ({ peer, sendingId, bytesSent }) => ({ peer, sendingId, bytesSent }),
+    source: ofPeer,
+  },
+  snapshotOffered: {
+    level: 'info',
+    text: ({ peer }) => `receiving a snapshot from node ${peer}`,
+    source: ofPeer,
+  },
+  snapshotOfferUnneeded: {
+    level: 'debug',
+    text: ({ peer }) => `the snapshot offered by node ${peer} is not needed`,
+    source: ofPeer,
+  },
+  snapshotReceiveFailed: {
+    level: 'warn',
+    text: ({ peer, reason }) => `failed to receive a snapshot from node ${peer}: ${reason}`,
+    fields: ({ peer, sendingId }) => ({ peer, sendingId }),
+    source: ofPeer,
+  },
+  snapshotArrived: { level: 'info', text: () => 'received a complete snapshot' },
+  stagingDamaged: {
+    level: 'error',
+    text: ({ error }) => `removing the corrupt snapshot staging store: ${error}`,
+    fields: detailsOf,
+  },
+  stagingHasNoRoom: {
+    level: 'warn',
+    text: ({ error }) => `removing the snapshot staging store to free disk space: ${error}`,
+    fields: detailsOf,
+  },
+  stagingFailed: {
+    level: 'warn',
+    text: ({ error }) => `closing the snapshot staging store after an error: ${error}`,
+    fields: detailsOf,
+  },
+  stagingNotEnded: {
+    level: 'warn',
+    text: ({ error }) => `failed to clean up the snapshot staging store: ${error}`,
+    fields: none,
+  },
+  stagingRemoved: {
+    level: 'info',
+    text: ({ why }) => `removed the snapshot staging store: ${removalReasons[why]}`,
+    fields: none,
+  },
+  snapshotInstalling: {
+    level: 'info',
+    text: () => 'installing a snapshot, which replaces the log and the store',
+  },
+  snapshotInstalled: { level: 'info', text: () => 'snapshot installed' },
+  snapshotUnneeded: {
+    level: 'info',
+    text: () => 'the snapshot is not needed: the log has already caught up',
+  },
+  snapshotUnusable: {
+    level: 'error',
+    text: ({ error }) => `discarding an unusable snapshot: ${error}`,
+    fields: ({ store }) => ({ store }),
+  },
+  installHasNoRoom: {
+    level: 'error',
+    text: ({ error }) =>
+      `not enough disk space to install a snapshot: ${error}; free some space (the install will be retried)`,
+    fields: ({ store }) => ({ store }),
+  },
+  snapshotNotRemoved: {
+    level: 'warn',
+    text: ({ error }) => `failed to remove the snapshot: ${error}`,
+    fields: none,
+  },
+  unusedStoreNotRemoved: {
+    level: 'warn',
+    text: ({ error }) => `failed to remove an unused store: ${error}`,
+    fields: none,
+  },
+  // The data directory and the WAL.
+  folderNarrowed: {
+    level: 'warn',
+    text: ({ mode }) =>
+      `the data directory was accessible to other accounts (mode ${mode}), which may have read it; changed its mode to 0700`,
+    fields: ({ directory }) => ({ directory }),
+  },
+  folderOpenToOthers: {
+    level: 'warn',
+    text: ({ mode, error }) =>
+      `the data directory is accessible to other accounts (mode ${mode}) and its mode cannot be changed: ${error}; use a directory that this account owns`,
+    fields: ({ directory }) => ({ directory }),
+  },
+  descriptorsShort: {
+    level: 'warn',
+    text: ({ action, errno }) =>
+      `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
+    source: ofDisk,
+  },
+  descriptorsAgain: {
+    level: 'info',
+    text: () => 'file descriptors are available again',
+    source: ofDisk,
+  },
+  tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
+} satisfies { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> };
+
+/** The event kinds that anyone who can reach the port can trigger. */
+export type KindByAnyone = {
+  [K in NodeEventKind]: (typeof logMessages)[K] extends { readonly byAnyone: true } ? K : never;
+}[NodeEventKind];
+
+const messageByKind: { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> } = logMessages;
+
+export const nodeEventKinds = Object.keys(logMessages) as readonly NodeEventKind[];
+
+export function logMessageOf(event: NodeEvent): LogMessage<NodeEvent> {
+  return messageByKind[event.kind];
+}

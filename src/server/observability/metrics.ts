@@ -1,0 +1,596 @@
+// Declares and serves a node's Prometheus metrics. Values are read from the node at scrape time, so the hot
+// path counts nothing twice. `docs/metrics.md` is generated from these declarations.
+
+import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
+import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.js';
+import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
+import type { ServerNode } from '../node.js';
+import type { Scrubber } from '../scrub/scrubber.js';
+import { FollowerLag, sampleIntervalMs } from './follower-lag.js';
+import type { CertificateReloader } from './cert-reloader.js';
+
+/** The objects that metrics are read from. */
+export interface MetricSource {
+  readonly node: ServerNode;
+  readonly entrance: {
+    readonly isOpen: boolean;
+    readonly certificates: Pick<CertificateReloader, 'leftMs' | 'authorities'> | undefined;
+  };
+  readonly clock: Clock;
+  readonly ages: FollowerLag;
+  /** Absent where the node has no real files. */
+  readonly scrubber?: Pick<Scrubber, 'stats'>;
+  readonly version: string;
+  /** The number of log lines that this process has dropped. */
+  lostLogLines(): number;
+}
+
+/** One series of a labelled metric. */
+interface Labelled {
+  readonly label: string;
+  readonly value: number;
+}
+
+interface Declared {
+  readonly help: string;
+  /** `1` means a dimensionless number or a count. */
+  readonly unit: '1' | 'bytes' | 'seconds';
+  /** The module that supplies the value. */
+  readonly from: string;
+}
+
+type One = { read(source: MetricSource): number };
+type Several = { readonly labelName: string; read(source: MetricSource): readonly Labelled[] };
+type Metric = Declared &
+  (
+    | ({ readonly type: 'gauge' } & (One | Several))
+    /**
+     * Monotonic. When the replica is replaced, a counter either carries over or resets as after a restart.
+     */
+    | ({ readonly type: 'counter' } & (One | Several))
+    | { readonly type: 'histogram'; read(source: MetricSource): DurationHistogram | undefined }
+  );
+
+type MetricName = `kvorum_${string}`;
+
+/** By Prometheus convention, the names of counters, and only those, end in `_total`. */
+export const metrics: Readonly<Record<MetricName, Metric>> = {
+  kvorum_raft_term: {
+    type: 'gauge',
+    help: 'Current term.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.raft?.currentTerm ?? 0,
+  },
+  kvorum_raft_is_leader: {
+    type: 'gauge',
+    help: '1 while this node is the leader.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => Number(node.raft?.role === 'leader'),
+  },
+  kvorum_raft_has_leader: {
+    type: 'gauge',
+    help: '1 while this node knows a leader.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => Number(node.raft?.leaderId !== undefined),
+  },
+  kvorum_raft_elections_total: {
+    type: 'counter',
+    help: 'Elections started by this node.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.events.of('electionBegun'),
+  },
+  kvorum_raft_leader_changes_total: {
+    type: 'counter',
+    help: 'Times this node has learned of a new leader, including the first.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.events.leaders,
+  },
+  kvorum_raft_follower_lag_entries: {
+    type: 'gauge',
+    help: 'Leader only: log entries that the follower has not yet stored durably.',
+    unit: '1',
+    from: 'raft',
+    labelName: 'peer',
+    read: ({ node: { raft } }) =>
+      ofFollowers(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
+  },
+  kvorum_raft_follower_lag_seconds: {
+    type: 'gauge',
+    help: 'Leader only: age of the oldest entry that the follower lacks, accurate to a second and capped at 600.',
+    unit: 'seconds',
+    from: 'raft',
+    labelName: 'peer',
+    read: ({ node: { raft }, ages, clock }) =>
+      ofFollowers(raft, ({ matchIndex }) => ages.ageAbove(matchIndex, clock.nowMs()) / 1_000),
+  },
+  kvorum_raft_follower_silence_seconds: {
+    type: 'gauge',
+    help: 'Leader only: time since the last response from the follower.',
+    unit: 'seconds',
+    from: 'raft',
+    labelName: 'peer',
+    read: ({ node: { raft }, clock }) =>
+      ofFollowers(raft, ({ heardMs }) => Math.max(0, clock.nowMs() - heardMs) / 1_000),
+  },
+  kvorum_raft_follower_round_trip_seconds: {
+    type: 'gauge',
+    help: 'Leader only: smoothed heartbeat round-trip time to the follower. Absent until its first response.',
+    unit: 'seconds',
+    from: 'raft',
+    labelName: 'peer',
+    read: ({ node: { raft } }) =>
+      ofFollowers(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(
+        ({ value }) => !Number.isNaN(value),
+      ),
+  },
+  kvorum_raft_commit_index: {
+    type: 'gauge',
+    help: 'Highest committed index.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.raft?.commitIndex ?? 0,
+  },
+  kvorum_raft_last_index: {
+    type: 'gauge',
+    help: 'Highest index in the log.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.raft?.lastIndex ?? 0,
+  },
+  kvorum_cluster_voters: {
+    type: 'gauge',
+    help: 'Voting members.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, true).length,
+  },
+  kvorum_cluster_voters_available: {
+    type: 'gauge',
+    help: 'Voters that could acknowledge a write now. A follower estimates this from its connections alone.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, true).filter(({ isAvailable }) => isAvailable).length,
+  },
+  kvorum_cluster_learners: {
+    type: 'gauge',
+    help: 'Non-voting members: permanent learners and new members awaiting promotion.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, false).length,
+  },
+  kvorum_cluster_failures_tolerated: {
+    type: 'gauge',
+    help: 'Further voters that may fail before the cluster stops serving. Alert on the minimum.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => node.health?.failuresTolerated ?? 0,
+  },
+  kvorum_disk_free_bytes: {
+    type: 'gauge',
+    help: 'Free space on the disk of the data directory, spare log files included; NaN while unknown.',
+    unit: 'bytes',
+    from: 'server/operate',
+    read: ({ node }) => node.health?.diskFreeBytes ?? NaN,
+  },
+  kvorum_refuses_writes: {
+    type: 'gauge',
+    help: '1 while the disk is nearly full or the log is at its quota. A leader then rejects puts.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => Number(node.health?.spaceShortage !== undefined),
+  },
+  kvorum_writes_refused_total: {
+    type: 'counter',
+    help: 'Writes rejected with `NO_SPACE` or `OVERLOADED`. Resets when a snapshot is installed.',
+    unit: '1',
+    from: 'server/operate',
+    labelName: 'code',
+    read: ({ node: { health } }) =>
+      labelled({ NO_SPACE: health?.refusedNoSpace ?? 0, OVERLOADED: health?.refusedOverloaded ?? 0 }),
+  },
+  kvorum_applied_index: {
+    type: 'gauge',
+    help: 'Highest applied index.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.stateMachine?.appliedIndex ?? 0,
+  },
+  kvorum_apply_lag_entries: {
+    type: 'gauge',
+    help: 'Entries that are committed and not applied yet.',
+    unit: '1',
+    from: 'raft, kv',
+    read: ({ node: { raft, stateMachine } }) =>
+      Math.max(0, (raft?.commitIndex ?? 0) - (stateMachine?.appliedIndex ?? 0)),
+  },
+  kvorum_store_applied_index: {
+    type: 'gauge',
+    help: 'Highest applied index that is durable in the store.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.stateMachine?.durableAppliedIndex ?? 0,
+  },
+  kvorum_revision: {
+    type: 'gauge',
+    help: 'Newest revision.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.stateMachine?.revision ?? 0,
+  },
+  kvorum_format_level: {
+    type: 'gauge',
+    help: "Format level of this node's state; 0 before it is part of a cluster.",
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.status().formatLevel,
+  },
+  kvorum_format_level_max: {
+    type: 'gauge',
+    help: 'Highest format level that the software of this node supports.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.status().formatLevelMax,
+  },
+  kvorum_sessions: {
+    type: 'gauge',
+    help: 'Open client sessions.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.stateMachine?.sizeOf('sessions') ?? 0,
+  },
+  kvorum_leases: {
+    type: 'gauge',
+    help: 'Active leases.',
+    unit: '1',
+    from: 'kv',
+    read: ({ node }) => node.stateMachine?.sizeOf('leases') ?? 0,
+  },
+  kvorum_clients: {
+    type: 'gauge',
+    help: 'Open client connections.',
+    unit: '1',
+    from: 'server/front',
+    read: ({ node }) => node.gauges.connections.client,
+  },
+  kvorum_connections: {
+    type: 'gauge',
+    help: 'Open connections by kind: clients, outbound to peers, and inbound from peers.',
+    unit: '1',
+    from: 'server/front, server/peers',
+    labelName: 'kind',
+    read: ({ node }) => labelled(node.gauges.connections),
+  },
+  kvorum_queued_bytes: {
+    type: 'gauge',
+    help: 'Queued bytes by queue: pending writes, responses not yet read by clients, and messages to peers.',
+    unit: 'bytes',
+    from: 'server/front, transport',
+    labelName: 'queue',
+    read: ({ node }) => labelled(node.gauges.queuedBytes),
+  },
+  kvorum_memory_budget_bytes: {
+    type: 'gauge',
+    help: 'Memory budget for data: the configured value, or else the sum of its parts.',
+    unit: 'bytes',
+    from: 'server/config',
+    read: ({ node }) => node.memoryFigures.budgetBytes,
+  },
+  kvorum_memory_part_max_bytes: {
+    type: 'gauge',
+    help: 'Limit of each part of the memory budget: key cache (`keys`), memtables (`groups`) and log entry cache (`entries`).',
+    unit: 'bytes',
+    from: 'server/config',
+    labelName: 'part',
+    read: ({ node }) => labelled(node.memoryFigures.bytesMax),
+  },
+  kvorum_memory_part_used_bytes: {
+    type: 'gauge',
+    help: 'Usage of each part of the memory budget. Log entries that are not yet durable count too, and may exceed the limit.',
+    unit: 'bytes',
+    from: 'kv, raft',
+    labelName: 'part',
+    read: ({ node }) => labelled(node.memoryFigures.usedBytes),
+  },
+  kvorum_open_to_anyone: {
+    type: 'gauge',
+    help: '1 while this node listens on a non-loopback address without client authentication.',
+    unit: '1',
+    from: 'server',
+    read: ({ entrance }) => Number(entrance.isOpen),
+  },
+  kvorum_certificate_left_seconds: {
+    type: 'gauge',
+    help: 'Time until a certificate expires; negative once it has. The label is `node` for the certificate of this node, or the SHA-256 fingerprint of a trusted or intermediate CA. Absent without TLS.',
+    unit: 'seconds',
+    from: 'server/operate',
+    labelName: 'certificate',
+    read: ({ entrance: { certificates } }) =>
+      certificates === undefined
+        ? []
+        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.authorities].map(
+            ({ label, leftMs }) => ({ label, value: leftMs / 1_000 }),
+          ),
+  },
+  kvorum_certificates_refused_total: {
+    type: 'counter',
+    help: 'Connections rejected because of a missing or unacceptable certificate.',
+    unit: '1',
+    from: 'transport',
+    read: ({ node }) => node.events.of('certificateRefused'),
+  },
+  kvorum_descriptor_shortages_total: {
+    type: 'counter',
+    help: 'Times that opening a file had to wait for a free file descriptor.',
+    unit: '1',
+    from: 'storage/disk',
+    read: ({ node }) => node.events.of('descriptorsShort'),
+  },
+  kvorum_scrub_running: {
+    type: 'gauge',
+    help: '1 while a scrub verifies the stored data.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ scrubber }) => Number(scrubber?.stats.isRunning ?? false),
+  },
+  kvorum_scrub_age_seconds: {
+    type: 'gauge',
+    help: 'Time since a scrub last found the data intact, or else since the process started.',
+    unit: 'seconds',
+    from: 'server/scrub',
+    read: ({ scrubber }) => (scrubber?.stats.ageMs ?? 0) / 1_000,
+  },
+  kvorum_scrub_verified_bytes_total: {
+    type: 'counter',
+    help: 'Bytes of the store and the log that scrubs have verified.',
+    unit: 'bytes',
+    from: 'server/scrub',
+    read: ({ scrubber }) => scrubber?.stats.verifiedBytes ?? 0,
+  },
+  kvorum_scrubs_completed_total: {
+    type: 'counter',
+    help: 'Scrubs that found the data intact. One that finds corruption stops the node.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ node }) => node.events.of('scrubCompleted'),
+  },
+  kvorum_scrubs_interrupted_total: {
+    type: 'counter',
+    help: 'Scrubs that ended without a result.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ node }) => node.events.of('scrubInterrupted'),
+  },
+  kvorum_pending_writes: {
+    type: 'gauge',
+    help: 'Writes awaiting a response.',
+    unit: '1',
+    from: 'server/front',
+    read: ({ node }) => node.gauges.pendingWrites,
+  },
+  kvorum_pending_reads: {
+    type: 'gauge',
+    help: 'Reads awaiting a response.',
+    unit: '1',
+    from: 'server/front',
+    read: ({ node }) => node.gauges.pendingReads,
+  },
+  kvorum_lease_reads_total: {
+    type: 'counter',
+    help: 'Reads served under the leader lease, without contacting a quorum.',
+    unit: '1',
+    from: 'server/front',
+    read: ({ node }) => node.gauges.leaseReads,
+  },
+  kvorum_watches: {
+    type: 'gauge',
+    help: 'Open watches by state: synced (`live`) or catching up from history (`behind`).',
+    unit: '1',
+    from: 'server/watch',
+    labelName: 'state',
+    read: ({ node }) => labelled(node.gauges.watches),
+  },
+  kvorum_is_catching_up: {
+    type: 'gauge',
+    help: '1 while this node is recovering from disk corruption and does not vote.',
+    unit: '1',
+    from: 'server/life',
+    read: ({ node }) => Number(['recovering', 'catchingUp'].includes(node.status().state)),
+  },
+  kvorum_log_sync_duration_seconds: {
+    type: 'histogram',
+    help: 'Duration of a write to the Raft log, including its sync. Resets when the log is replaced.',
+    unit: 'seconds',
+    from: 'storage/wal',
+    read: ({ node }) => node.syncTimes,
+  },
+  kvorum_log_bytes: {
+    type: 'gauge',
+    help: 'Size of the Raft log on disk.',
+    unit: 'bytes',
+    from: 'storage/wal',
+    read: ({ node }) => node.status().logBytes,
+  },
+  kvorum_db_bytes: {
+    type: 'gauge',
+    help: 'Size of the store on disk.',
+    unit: 'bytes',
+    from: 'storage/level',
+    read: ({ node }) => node.status().dbBytes,
+  },
+  kvorum_members_differ: {
+    type: 'gauge',
+    help: '1 while this node knows of members whose state hashes differ after the same entry.',
+    unit: '1',
+    from: 'server/replica',
+    read: ({ node }) => Number(node.status().difference !== undefined),
+  },
+  kvorum_histories_differ_total: {
+    type: 'counter',
+    help: 'Times this node found that an entry committed on a member is missing from the log of its leader.',
+    unit: '1',
+    from: 'raft',
+    read: ({ node }) => node.events.of('historiesDiffer'),
+  },
+  kvorum_snapshots_sent_total: {
+    type: 'counter',
+    help: 'Snapshots sent and durably stored by the receiver.',
+    unit: '1',
+    from: 'server/snapshots',
+    read: ({ node }) => node.events.of('snapshotDelivered'),
+  },
+  kvorum_snapshots_installed_total: {
+    type: 'counter',
+    help: 'Snapshots installed, each replacing the log and the store.',
+    unit: '1',
+    from: 'server/snapshots',
+    read: ({ node }) => node.events.of('snapshotInstalled'),
+  },
+  kvorum_snapshots_bytes_total: {
+    type: 'counter',
+    help: 'Bytes of keys and values transferred in snapshots, by direction.',
+    unit: 'bytes',
+    from: 'server/snapshots',
+    labelName: 'direction',
+    read: ({ node: { snapshotFigures } }) => [
+      { label: 'sent', value: snapshotFigures.bytesSent },
+      { label: 'received', value: snapshotFigures.bytesReceived },
+    ],
+  },
+  kvorum_log_lines_lost_total: {
+    type: 'counter',
+    help: 'Log lines dropped because standard error could not keep up.',
+    unit: '1',
+    from: 'server/operate',
+    read: (source) => source.lostLogLines(),
+  },
+  kvorum_build_info: {
+    type: 'gauge',
+    help: 'Always 1; the label is the version of the software.',
+    unit: '1',
+    from: 'server',
+    labelName: 'version',
+    read: ({ version }) => [{ label: version, value: 1 }],
+  },
+};
+
+type Raft = NonNullable<ServerNode['raft']>;
+type Follower = ReturnType<Raft['progress']>[number];
+
+/** Empty unless this node is the leader. */
+function ofFollowers(
+  raft: Raft | undefined,
+  valueOf: (follower: Follower, raft: Raft) => number,
+): Labelled[] {
+  if (raft === undefined) return [];
+  return raft.progress().map((follower) => ({ label: follower.peer, value: valueOf(follower, raft) }));
+}
+
+/** The members that vote, or those that do not; none before the node is a running member. */
+function membersOf({ health }: ServerNode, areVoters: boolean): NodeHealth['members'] {
+  return (health?.members ?? []).filter(
+    ({ role }) => areVoters === (role !== 'learner' && role !== 'newcomer'),
+  );
+}
+
+function labelled(values: Readonly<Record<string, number>>): Labelled[] {
+  return Object.entries(values).map(([label, value]) => ({ label, value }));
+}
+
+/** Scrapes within this interval get a cached response, which bounds their cost. */
+const cacheMs: Millis = 1_000;
+
+export interface MetricsOptions extends Omit<MetricSource, 'ages'> {
+  readonly timers: Timers;
+}
+
+/** The metrics of one node and its process. */
+export class Metrics {
+  readonly contentType: string;
+  private readonly options: MetricsOptions;
+  private readonly registry = new Registry();
+  private readonly ages = new FollowerLag();
+  private timer: TimerHandle;
+  private last: { readonly atMs: Millis; readonly text: Promise<string> } | undefined;
+
+  constructor(options: MetricsOptions) {
+    this.options = options;
+    this.contentType = this.registry.contentType;
+    collectDefaultMetrics({ register: this.registry });
+    const source = { ...options, lostLogLines: () => options.lostLogLines(), ages: this.ages };
+    for (const [name, metric] of Object.entries(metrics)) register(this.registry, source, name, metric);
+    this.sampleLastIndex();
+  }
+
+  /** All metrics in the Prometheus text format. */
+  text(): Promise<string> {
+    const nowMs = this.options.clock.nowMs();
+    if (this.last === undefined || nowMs - this.last.atMs >= cacheMs) {
+      this.last = { atMs: nowMs, text: this.registry.metrics() };
+    }
+    return this.last.text;
+  }
+
+  /** Stops sampling the log index. */
+  stop(): void {
+    this.options.timers.clear(this.timer);
+  }
+
+  private sampleLastIndex(): void {
+    const { node, clock, timers } = this.options;
+    if (node.raft !== undefined) this.ages.sample(clock.nowMs(), node.raft.lastIndex);
+    this.timer = timers.set(sampleIntervalMs, () => this.sampleLastIndex());
+  }
+}
+
+function register(registry: Registry, source: MetricSource, name: string, metric: Metric): void {
+  const { help, type } = metric;
+  if (type === 'histogram') {
+    const get = (): unknown => ({
+      name,
+      help,
+      type,
+      aggregator: 'sum',
+      values: valuesOf(name, metric.read(source)),
+    });
+    // The histogram is recorded elsewhere. This adapter only exposes it to the registry.
+    registry.registerMetric({ name, get, reset: () => undefined } as unknown as Gauge);
+    return;
+  }
+  const labelNames = 'labelName' in metric ? [metric.labelName] : [];
+  const add = (labels: Record<string, string>, value: number): void => {
+    if (collector instanceof Gauge) collector.set(labels, value);
+    else collector.inc(labels, value);
+  };
+  const collect = (): void => {
+    collector.reset();
+    if (!('labelName' in metric)) add({}, metric.read(source));
+    else for (const { label, value } of metric.read(source)) add({ [metric.labelName]: label }, value);
+  };
+  const options = { name, help, labelNames, registers: [registry], collect };
+  const collector: Gauge | Counter = type === 'gauge' ? new Gauge(options) : new Counter(options);
+}
+
+interface HistogramValue {
+  readonly metricName: string;
+  readonly labels: Readonly<Record<string, string | number>>;
+  readonly value: number;
+}
+
+function valuesOf(name: string, durations: DurationHistogram | undefined): HistogramValue[] {
+  const values: HistogramValue[] = [];
+  let upTo = 0;
+  [...durationBoundsMs, Infinity].forEach((boundMs, i) => {
+    upTo += durations?.counts[i] ?? 0;
+    const le = boundMs === Infinity ? '+Inf' : boundMs / 1_000;
+    values.push({ metricName: `${name}_bucket`, labels: { le }, value: upTo });
+  });
+  values.push({ metricName: `${name}_sum`, labels: {}, value: (durations?.sumMs ?? 0) / 1_000 });
+  values.push({ metricName: `${name}_count`, labels: {}, value: upTo });
+  return values;
+}

@@ -1,0 +1,114 @@
+// Expiry, on the leader. When a session or lease is due by cluster time, or history is too old, the leader
+// proposes an entry that expires or compacts it. Apply checks the deadlines again. One such entry is in
+// flight at a time, and an idle cluster writes none.
+
+import type { LeaderCommand } from '../../kv/commands.js';
+import type { LogIndex } from '../../raft/types.js';
+import { encodeCommand } from '../../wire/commands/command-codec.js';
+import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
+import type { ClusterClock } from './cluster-clock.js';
+import type { ReplicaContext } from './context.js';
+import { revisionToCompact, type HistoryState } from './history-retention.js';
+
+export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'software' | 'formatLevel'> {
+  readonly env: Pick<ReplicaContext['env'], 'timers'>;
+  readonly stateMachine: Pick<
+    ReplicaContext['stateMachine'],
+    'appliedIndex' | 'nextDeadlineMs' | 'nextLeaseDeadlineMs'
+  > &
+    HistoryState;
+  status(): Pick<ReturnType<ReplicaContext['status']>, 'dbBytes'>;
+  readonly raft: Pick<ReplicaContext['raft'], 'role' | 'isTransferring'>;
+  readonly loop: Pick<ReplicaContext['loop'], 'step'>;
+}
+
+/**
+ * How much lease time may go unlogged, and so be lost if the next leader did not hear from this one: one
+ * second, or for long leases a fraction of the time remaining.
+ */
+const unloggedMsMax = 1_000;
+const unloggedPartMax = 1 / 60;
+
+export class Expiry {
+  private readonly context: ExpiryContext;
+  private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>;
+  /** An entry is in flight. */
+  private proposed = false;
+  /** This leader has logged a timestamp in its term. */
+  private hasLoggedTime = false;
+  private halted = false;
+
+  constructor(context: ExpiryContext, clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>) {
+    this.context = context;
+    this.clusterClock = clusterClock;
+  }
+
+  /** Resets the state, since the proposed entry may never be applied. */
+  leadershipEnded(): void {
+    this.hasLoggedTime = false;
+    this.proposed = false;
+  }
+
+  halt(): void {
+    this.halted = true;
+  }
+
+  /** Proposes an expiry entry if anything is due. */
+  check(): void {
+    const { raft, formatLevel } = this.context;
+    if (raft.role !== 'leader' || raft.isTransferring || this.proposed) return;
+    const commands = this.dueCommands();
+    if (commands.length === 0 && !this.mustLogTime()) return;
+    const times = this.clusterClock.stamp();
+    const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
+    if (index === undefined) return;
+    // The next entry waits until this one is applied or leadership is lost.
+    this.proposed = true;
+    this.hasLoggedTime = true;
+    this.awaitApplied(index);
+  }
+
+  /**
+   * Whether to log an entry with no commands, only for its timestamp. The next leader continues lease time
+   * from its log, so without writes a successor that has just started or was partitioned would lose that
+   * time. A new leader immediately logs the time it accumulated under its predecessor.
+   */
+  private mustLogTime(): boolean {
+    const { timeMs, unloggedMs } = this.clusterClock;
+    if (this.hasLoggedTime && unloggedMs < unloggedMsMax) return false;
+    const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(timeMs);
+    if (deadlineMs === undefined) return false;
+    return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedPartMax;
+  }
+
+  private dueCommands(): LeaderCommand[] {
+    const { stateMachine, software, formatLevel, config } = this.context;
+    const { timeMs } = this.clusterClock;
+    const commands: LeaderCommand[] = [];
+    const { nextDeadlineMs } = stateMachine;
+    if (nextDeadlineMs !== undefined && nextDeadlineMs <= timeMs) commands.push({ kind: 'expireTables' });
+    if ((stateMachine.nextLeaseDeadlineMs(timeMs) ?? Infinity) <= timeMs) {
+      commands.push({ kind: 'expireLeases' });
+    }
+    const storeBytes = (): number => this.context.status().dbBytes;
+    const revision = revisionToCompact(stateMachine, config.history, timeMs, storeBytes);
+    if (revision !== undefined) commands.push({ kind: 'compactHistory', revision });
+    return commands.filter(({ kind }) => software.commandLevels[kind] <= formatLevel);
+  }
+
+  /** Appends one entry. Returns its index, or `undefined` if it was rejected. */
+  private propose(payload: Uint8Array): LogIndex | undefined {
+    const { loop } = this.context;
+    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
+    return result?.accepted === true ? result.firstIndex : undefined;
+  }
+
+  private awaitApplied(index: LogIndex): void {
+    const { raft, stateMachine, env, config } = this.context;
+    env.timers.set(config.raft.heartbeatIntervalMs, () => {
+      if (this.halted) return;
+      if (stateMachine.appliedIndex >= index || raft.role !== 'leader') this.proposed = false;
+      else this.awaitApplied(index);
+    });
+  }
+}

@@ -1,0 +1,222 @@
+// Monitors a member's health: a slow or hung disk, high peer latency, unreachable peers, and why there is no
+// leader. It reports an event when a problem starts or changes, and describes current problems for `status`
+// and client errors. It never affects the member's behaviour.
+
+import { assertNever } from '../../base/assert.js';
+import type { Millis, NodeId } from '../../base/env.js';
+import type { PeerProgress, Raft } from '../../raft/raft.js';
+import type { VoterResponse } from '../../raft/vote-rejections.js';
+import { handshakeTimeoutMs } from '../peers/peers.js';
+import type { ReplicaContext } from './context.js';
+
+export interface HealthMonitorContext {
+  readonly env: Pick<ReplicaContext['env'], 'clock' | 'report'>;
+  readonly nodeId: NodeId;
+  readonly config: Pick<ReplicaContext['config'], 'raft'>;
+  readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'remoteHostOf'>;
+  readonly view: Pick<ReplicaContext['view'], 'addressOf' | 'members'>;
+  readonly raft: Pick<
+    Raft,
+    'role' | 'leaderId' | 'isCatchingUp' | 'diskBusySinceMs' | 'slowestSyncMs' | 'voteResponseOf' | 'progress'
+  >;
+}
+
+const voteDescriptions: Readonly<Record<VoterResponse, string>> = {
+  leaderAlive: 'rejects the vote (it still hears from a leader)',
+  logBehind: 'rejects the vote (its log is more up to date)',
+  voted: 'rejects the vote (it voted for another candidate)',
+  termOver: 'rejects the vote (it is in a later term)',
+  catchingUp: 'rejects the vote (it is recovering from disk corruption)',
+  granted: 'would vote for this node',
+  silent: 'has not responded',
+};
+
+/** A sync is slow if it takes more than this fraction of the minimum election timeout. */
+const slowShare = 0.2;
+/** A round trip is slow if it takes more than this fraction of the minimum election timeout. */
+const highLatencyShare = 1 / 3;
+/** The minimum interval between reports of why there is no leader. */
+const reportIntervalMs = 5_000;
+
+/**
+ * A member that has an inbound link but stays unreachable this long is not at the dialed address. A dial
+ * takes at most three seconds, and the next follows within one.
+ */
+const unreachableAfterMs = 10_000;
+
+type DiskState = 'quick' | 'slow' | 'hung';
+
+/** A member that has an inbound link but cannot be dialed. */
+interface UnreachablePeer {
+  readonly dialed: string;
+  readonly from: string;
+  readonly sinceMs: Millis;
+  lastSeenMs: Millis;
+  isReported: boolean;
+}
+
+export class HealthMonitor {
+  private readonly context: HealthMonitorContext;
+  private readonly noLeaderChanged: (description: string) => void;
+  private disk: DiskState = 'quick';
+  private readonly slowPeers = new Set<NodeId>();
+  private leaderlessSinceMs: Millis | undefined;
+  private readonly unreachable = new Map<NodeId, UnreachablePeer>();
+  private lastReport = { words: '', atMs: -Infinity };
+
+  /** `noLeaderChanged` passes the new explanation on to clients. */
+  constructor(context: HealthMonitorContext, noLeaderChanged: (description: string) => void) {
+    this.context = context;
+    this.noLeaderChanged = noLeaderChanged;
+  }
+
+  /** The current warnings. Empty if the member is healthy. */
+  get trouble(): string {
+    const { raft } = this.context;
+    const description: string[] = [];
+    if (raft.leaderId === undefined) description.push(`no leader: ${this.noLeaderReason()}`);
+    if (this.disk !== 'quick') description.push(this.diskWarning());
+    for (const { peer, roundTripMs } of this.highLatencyPeers()) {
+      description.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
+    }
+    for (const [peer, { dialed, from, isReported }] of this.unreachable) {
+      if (isReported) description.push(`node ${peer} is unreachable at ${dialed}, but connects from ${from}`);
+    }
+    return description.join('; ');
+  }
+
+  /** Explains why there is no leader, as far as this node knows. */
+  noLeaderReason(): string {
+    const { raft, peers, view, nodeId } = this.context;
+    const description: string[] = [];
+    if (raft.isCatchingUp)
+      description.push('this node is recovering from disk corruption and cannot be a candidate');
+    const { busyMs } = this;
+    if (busyMs > this.slowMs)
+      description.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
+    for (const { nodeId: peer } of view.members) {
+      if (peer === nodeId) continue;
+      const response = raft.voteResponseOf(peer);
+      const isUp = peers.isUp(peer);
+      if (!isUp) description.push(`${peer} is not connected`);
+      else if (response !== undefined) description.push(`${peer} ${voteDescriptions[response]}`);
+    }
+    return description.length === 0 ? 'an election is due' : description.join(', ');
+  }
+
+  /** Runs all checks. Call it periodically. */
+  check(): void {
+    this.checkDisk();
+    this.checkRoundTrips();
+    this.checkAddresses();
+    this.checkLeader();
+  }
+
+  private get slowMs(): Millis {
+    return this.context.config.raft.electionTimeoutMsMin * slowShare;
+  }
+
+  /** How long the current WAL write has been in progress. */
+  private get busyMs(): Millis {
+    const { raft, env } = this.context;
+    return raft.diskBusySinceMs === undefined ? 0 : env.clock.nowMs() - raft.diskBusySinceMs;
+  }
+
+  private checkDisk(): void {
+    const { raft, env, config } = this.context;
+    const before = this.disk;
+    const longestMs = Math.max(this.busyMs, raft.slowestSyncMs);
+    if (this.busyMs > config.raft.diskHungMs) this.disk = 'hung';
+    else this.disk = longestMs > this.slowMs ? 'slow' : 'quick';
+    if (this.disk === before) return;
+    switch (this.disk) {
+      case 'hung':
+        env.report({ kind: 'diskHung', forMs: Math.round(this.busyMs) });
+        return;
+      case 'slow':
+        env.report({ kind: 'diskSlow', syncMs: Math.round(longestMs) });
+        return;
+      case 'quick':
+        env.report({ kind: 'diskQuick' });
+        return;
+      default:
+        assertNever(this.disk);
+    }
+  }
+
+  private diskWarning(): string {
+    if (this.disk === 'hung')
+      return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
+    const longestMs = Math.max(this.busyMs, this.context.raft.slowestSyncMs);
+    return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;
+  }
+
+  private highLatencyPeers(): { readonly peer: NodeId; readonly roundTripMs: Millis }[] {
+    const { raft, config } = this.context;
+    if (raft.role !== 'leader') return [];
+    const hasHighLatency = ({ roundTripMs = 0 }: PeerProgress): boolean =>
+      roundTripMs > config.raft.electionTimeoutMsMin * highLatencyShare;
+    return raft
+      .progress()
+      .filter(hasHighLatency)
+      .map(({ peer, roundTripMs = 0 }) => ({ peer, roundTripMs }));
+  }
+
+  private checkRoundTrips(): void {
+    const { env, config } = this.context;
+    const now = this.highLatencyPeers();
+    for (const peer of this.slowPeers)
+      if (now.every((other) => other.peer !== peer)) this.slowPeers.delete(peer);
+    for (const { peer, roundTripMs } of now) {
+      if (this.slowPeers.has(peer)) continue;
+      this.slowPeers.add(peer);
+      const { electionTimeoutMsMin } = config.raft;
+      env.report({ kind: 'roundTripLong', peer, roundTripMs: Math.round(roundTripMs), electionTimeoutMsMin });
+    }
+  }
+
+  private checkAddresses(): void {
+    const { env, peers, view } = this.context;
+    const nowMs = env.clock.nowMs();
+    for (const { nodeId: peer } of view.members) {
+      const from = peers.remoteHostOf(peer);
+      const dialed = view.addressOf(peer);
+      const known = this.unreachable.get(peer);
+      // An unreachable peer is made to repeat its handshake, so tolerate a short gap in its inbound link.
+      const isGone = from === undefined && nowMs - (known?.lastSeenMs ?? -Infinity) > handshakeTimeoutMs;
+      if (isGone || dialed === undefined || peers.isUp(peer)) {
+        this.unreachable.delete(peer);
+        continue;
+      }
+      if (from === undefined) continue;
+      if (known?.dialed !== dialed || known.from !== from) {
+        this.unreachable.set(peer, { dialed, from, sinceMs: nowMs, lastSeenMs: nowMs, isReported: false });
+        continue;
+      }
+      known.lastSeenMs = nowMs;
+      if (!known.isReported && nowMs - known.sinceMs >= unreachableAfterMs) {
+        known.isReported = true;
+        env.report({ kind: 'memberElsewhere', peer, dialed, from });
+      }
+    }
+  }
+
+  private checkLeader(): void {
+    const { raft, env, config } = this.context;
+    const nowMs = env.clock.nowMs();
+    if (raft.leaderId !== undefined) {
+      this.leaderlessSinceMs = undefined;
+      this.lastReport = { words: '', atMs: -Infinity };
+      return;
+    }
+    this.leaderlessSinceMs ??= nowMs;
+    const forMs = nowMs - this.leaderlessSinceMs;
+    // A normal election finishes within one election timeout.
+    if (forMs < config.raft.electionTimeoutMsMax || nowMs - this.lastReport.atMs < reportIntervalMs) return;
+    const description = this.noLeaderReason();
+    if (description === this.lastReport.words) return;
+    this.lastReport = { words: description, atMs: nowMs };
+    env.report({ kind: 'noLeader', forMs: Math.round(forMs), reasons: description });
+    this.noLeaderChanged(description);
+  }
+}

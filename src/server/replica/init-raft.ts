@@ -1,0 +1,34 @@
+// Creates a replica's Raft core from the recovered log, the store's applied index, and the membership at that
+// index.
+
+import { Raft } from '../../raft/raft.js';
+import type { RecoveredState } from '../../raft/types.js';
+import type { ReplicaDependencies } from './context.js';
+
+export interface CoreOptions extends Pick<
+  ReplicaDependencies,
+  'env' | 'nodeId' | 'config' | 'formation' | 'stateMachine' | 'view'
+> {
+  readonly recovered: RecoveredState;
+  /** The node is recovering from disk corruption, and does not vote until `caughtUp`. */
+  readonly isCatchingUp: boolean;
+}
+
+export function initRaft(options: CoreOptions, seed: number): Raft {
+  const { env, nodeId, config, formation, stateMachine, view, recovered, isCatchingUp } = options;
+  const members = stateMachine.configuration;
+  if (members !== undefined) view.apply(members);
+  return new Raft({
+    nodeId,
+    config: config.raft,
+    configuration: view.firstConfiguration(formation, members?.payload),
+    configurationIndex: members?.index ?? 0,
+    readConfiguration: (payload) => view.readConfiguration(payload),
+    recovered,
+    appliedIndex: stateMachine.appliedIndex,
+    isCatchingUp,
+    leaderLease: config.leaderLease,
+    seed,
+    now: env.clock.nowMs(),
+  });
+}

@@ -1,0 +1,121 @@
+// A read barrier: waits until the local state includes everything that the cluster had committed at the time
+// of the call, using a ReadIndex round (§6.4). One round runs at a time. Callers that arrive during a round
+// share the next one, because a round that began before the call proves nothing. Rounds are retried until one
+// is confirmed, so a wait never fails.
+
+import type { Millis } from '../../base/env.js';
+import type { ConfirmedRead } from '../../raft/io.js';
+import type { LogIndex } from '../../raft/types.js';
+import type { ReplicaContext } from './context.js';
+
+export interface ReadBarrierContext {
+  readonly env: { readonly clock: Pick<ReplicaContext['env']['clock'], 'nowMs'> };
+  readonly config: { readonly raft: Pick<ReplicaContext['config']['raft'], 'electionTimeoutMsMax'> };
+  readonly raft: Pick<ReplicaContext['raft'], 'leaderId'>;
+  readonly loop: Pick<ReplicaContext['loop'], 'step'>;
+  readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
+}
+
+/** ReadIndex request ids from here on belong to the read barrier. */
+const barrierRequestIds = 2 ** 51;
+
+/** `beganMs` is the start time of the confirming round. */
+export type Reached = (beganMs: Millis) => void;
+
+interface Round {
+  readonly requestId: number;
+  readonly beganMs: Millis;
+  readonly waiting: Set<Reached>;
+  /** Set once the round is confirmed: the index that must be applied locally. */
+  readIndex: LogIndex | undefined;
+}
+
+export class ReadBarrier {
+  private readonly context: ReadBarrierContext;
+  private lastRequestId: number;
+  private round: Round | undefined;
+  /** Callers that arrived after the current round began. */
+  private next = new Set<Reached>();
+  private isHalted = false;
+
+  /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
+  constructor(context: ReadBarrierContext, firstRequestId: number) {
+    this.context = context;
+    this.lastRequestId = barrierRequestIds + firstRequestId;
+  }
+
+  /** The index that the current round waits to see applied, or `undefined` if none is confirmed. */
+  get awaitedIndex(): LogIndex | undefined {
+    return this.round?.readIndex;
+  }
+
+  /**
+   * Calls `reached`, possibly synchronously, once the local state includes everything committed before this
+   * call. Returns a function that cancels the wait. Never calls back after `halt`.
+   */
+  await(reached: Reached): () => void {
+    if (this.isHalted) return () => undefined;
+    this.next.add(reached);
+    this.begin();
+    return () => {
+      this.next.delete(reached);
+      this.round?.waiting.delete(reached);
+    };
+  }
+
+  /** Retries a round that got no response. Call it periodically. */
+  check(): void {
+    const { env, config } = this.context;
+    const { round } = this;
+    const isLost =
+      round !== undefined &&
+      round.readIndex === undefined &&
+      env.clock.nowMs() - round.beganMs > config.raft.electionTimeoutMsMax;
+    if (isLost) this.requeue(round);
+    this.begin();
+  }
+
+  confirm(reads: readonly ConfirmedRead[]): void {
+    const { round } = this;
+    if (round === undefined) return;
+    for (const { requestId, readIndex } of reads)
+      if (requestId === round.requestId) round.readIndex = readIndex;
+    this.reached(this.context.stateMachine.appliedIndex);
+  }
+
+  fail(requestIds: readonly number[]): void {
+    const { round } = this;
+    if (round !== undefined && requestIds.includes(round.requestId)) this.requeue(round);
+  }
+
+  /** Called when the state machine has applied `index`. */
+  reached(index: LogIndex): void {
+    const { round } = this;
+    if (round?.readIndex === undefined || round.readIndex > index) return;
+    this.round = undefined;
+    for (const reached of round.waiting) reached(round.beganMs);
+    this.begin();
+  }
+
+  halt(): void {
+    this.isHalted = true;
+    this.round = undefined;
+    this.next = new Set();
+  }
+
+  private begin(): void {
+    const { env, raft, loop } = this.context;
+    const mayBegin = this.round === undefined && this.next.size > 0 && raft.leaderId !== undefined;
+    if (!mayBegin || this.isHalted) return;
+    const requestId = ++this.lastRequestId;
+    // Set before the step, which may confirm the round synchronously.
+    this.round = { requestId, beganMs: env.clock.nowMs(), waiting: this.next, readIndex: undefined };
+    this.next = new Set();
+    loop.step({ kind: 'readIndex', requestId });
+  }
+
+  private requeue(round: Round): void {
+    this.round = undefined;
+    this.next = new Set([...round.waiting, ...this.next]);
+  }
+}

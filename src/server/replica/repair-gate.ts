@@ -1,0 +1,66 @@
+// The last step of recovery from disk corruption. The member neither votes nor campaigns until its log again
+// holds everything that it may have acknowledged.
+//
+// To find that point it requests a ReadIndex after restarting, from a leader that it did not help elect.
+// Every entry that it acknowledged is then either at or below that index, or safe to lose. It votes again
+// once the index is both applied and durable locally, never earlier.
+
+import type { ConfirmedRead } from '../../raft/io.js';
+import type { Raft } from '../../raft/raft.js';
+import type { LogIndex } from '../../raft/types.js';
+import type { ReplicaContext } from './context.js';
+
+export interface RepairGateContext {
+  readonly raft: Pick<Raft, 'appliedIndex' | 'durableIndex' | 'leaderId'>;
+  readonly loop: Pick<ReplicaContext['loop'], 'step'>;
+}
+
+/** ReadIndex request ids from here on belong to this gate. Lower ids belong to client reads. */
+export const repairRequestIds = 2 ** 50;
+
+export class RepairGate {
+  private readonly context: RepairGateContext;
+  private readonly caughtUp: () => void;
+  private lastRequestId: number;
+  /** The id of the outstanding ReadIndex request. */
+  private pendingRequestId: number | undefined;
+  private readIndex: LogIndex | undefined;
+  private isOver = false;
+
+  /**
+   * `firstRequestId` is random, so that responses meant for an earlier process are ignored. `caughtUp` must
+   * durably record that the log is complete before it returns.
+   */
+  constructor(context: RepairGateContext, firstRequestId: number, caughtUp: () => void) {
+    this.context = context;
+    this.caughtUp = caughtUp;
+    this.lastRequestId = repairRequestIds + firstRequestId;
+  }
+
+  /** Sends or retries the ReadIndex request, or finishes recovery. Call it periodically. */
+  check(): void {
+    if (this.isOver) return;
+    const { raft, loop } = this.context;
+    if (this.readIndex !== undefined) {
+      if (raft.appliedIndex < this.readIndex || raft.durableIndex < this.readIndex) return;
+      this.isOver = true;
+      this.caughtUp();
+      loop.step({ kind: 'caughtUp' });
+    } else if (this.pendingRequestId === undefined && raft.leaderId !== undefined) {
+      this.pendingRequestId = ++this.lastRequestId;
+      loop.step({ kind: 'readIndex', requestId: this.pendingRequestId });
+    }
+  }
+
+  confirm(reads: readonly ConfirmedRead[]): void {
+    const own = reads.find(({ requestId }) => requestId === this.pendingRequestId);
+    if (own === undefined) return;
+    this.pendingRequestId = undefined;
+    this.readIndex = own.readIndex;
+  }
+
+  fail(requestIds: readonly number[]): void {
+    if (this.pendingRequestId !== undefined && requestIds.includes(this.pendingRequestId))
+      this.pendingRequestId = undefined;
+  }
+}

@@ -1,0 +1,85 @@
+// Divides the process's file descriptors: first the node's essential needs, then unauthenticated connections
+// and clients. The total must never exceed the limit, because a node that cannot open its log stops and drops
+// its clients. Pure, so that tests can try every limit.
+
+import { KvorumError } from '../../base/errors.js';
+import { spareDescriptors } from '../../storage/disk/descriptors.js';
+import { storeFilesMax } from '../../storage/leveldb/store.js';
+import type { OpenFiles } from './open-files.js';
+
+export interface DescriptorNeeds {
+  readonly openFiles: OpenFiles;
+  /** The number of members other than this node. */
+  readonly otherMembers: number;
+  /** The configured client limit, which the plan may lower. */
+  readonly clientsMax: number;
+}
+
+export interface DescriptorPlan {
+  /** For the process, its files and its peer links. */
+  readonly reserved: number;
+  readonly membersMax: number;
+  /** The limit on unauthenticated connections. */
+  readonly strangersMax: number;
+  readonly clientsMax: number;
+  /** Tables that one LevelDB keeps open. */
+  readonly storeFilesMax: number;
+}
+
+/** An estimate of the descriptors that Node and its libraries hold, used if they cannot be counted. */
+const processDescriptors = 32;
+/**
+ * WAL segments (active, ready and being prepared) and their directory. Reading for each other member may need
+ * one more.
+ */
+const logDescriptors = 8;
+/**
+ * Two stores, each with two logs, MANIFEST, LOCK, LOG and a new table among others, plus the directory lock.
+ */
+const storeDescriptors = 2 * 8 + 4;
+/** The listener and short-lived uses: marker files, directory listings, segment removal and DNS. */
+const otherDescriptors = 7;
+/** Links per member: one in each direction, and a replacement for each. */
+const linksPerMember = 4;
+/** The node does not start with capacity for fewer connections than these. */
+const unauthenticatedMin = 8;
+const clientsMin = 8;
+/** About as many handshakes as the process completes in a few seconds. */
+const strangersMax = 1_024;
+
+/**
+ * LevelDB memory-maps a table and closes its file while all stores of the process have at most 1,000 tables
+ * open. This limit keeps two stores and the directory lock below that.
+ */
+const mappedFilesMax = 450;
+/** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
+const highLimit = 8_192;
+
+/** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
+export function planDescriptors({ openFiles, otherMembers, clientsMax }: DescriptorNeeds): DescriptorPlan {
+  const { limit, openNow = processDescriptors } = openFiles;
+  const membersMax = linksPerMember * otherMembers;
+  const hasHighLimit = limit >= highLimit;
+  const tables = hasHighLimit ? storeFilesMax : 0;
+  const files = logDescriptors + otherMembers + storeDescriptors + tables + otherDescriptors;
+  const reserved = openNow + files + spareDescriptors + membersMax;
+  const least = reserved + unauthenticatedMin + clientsMin;
+  if (limit < least) {
+    throw new KvorumError(
+      'CONFIG',
+      `the file descriptor limit is ${limit}, but a node needs at least ${least}: start it with ulimit -n ${least} or more`,
+      {
+        details: { limit, least },
+      },
+    );
+  }
+  const rest = limit - reserved;
+  const unauthenticated = Math.max(unauthenticatedMin, Math.min(strangersMax, Math.floor(rest / 4)));
+  return {
+    reserved,
+    membersMax,
+    strangersMax: unauthenticated,
+    clientsMax: Math.min(clientsMax, rest - unauthenticated),
+    storeFilesMax: hasHighLimit ? storeFilesMax : mappedFilesMax,
+  };
+}

@@ -1,0 +1,112 @@
+// Decides when a leader must reject writes that add data: its log is at the quota, or its disk is nearly
+// full. Rejecting early prevents a failed disk write, which would stop the node; deletes, reads and
+// replication continue for longer. A leader with a full disk transfers leadership, so that one member cannot
+// block the cluster's writes.
+
+import type { Millis } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ClientCommand } from '../../kv/commands.js';
+import { operationRules } from '../../kv/operations/index.js';
+import type { OrderedStore } from '../../kv/store.js';
+import type { Wal } from '../../storage/wal/wal.js';
+import type { ServerEnv } from '../events.js';
+import type { WalConfig } from '../config/node-config.js';
+import { LowDisk } from './low-disk.js';
+
+const checkIntervalMs: Millis = 500;
+/** Deletes may exceed the log quota by this fraction, because they are how an operator frees space. */
+const quotaSlackFraction = 0.1;
+/** All writes are rejected when free space is below this many WAL segments. */
+const fullSegments = 2;
+/** The backoff between leadership transfer attempts, which become rare if all disks are full. */
+const transferIntervalMsMin = 1_000;
+const transferIntervalMsMax = 300_000;
+/**
+ * The WAL keeps spare segments only while this multiple of the low-disk threshold is free in addition, so
+ * they are deleted well before the store or a snapshot needs the space.
+ */
+const sparesFactor = 2;
+
+type Log = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'setSpaceLow'>;
+
+export class FreeSpace {
+  private readonly env: ServerEnv;
+  private readonly wal: Log;
+  private readonly config: WalConfig;
+  private readonly disk: LowDisk;
+  private nextTransferMs: Millis = 0;
+  private transferIntervalMs = transferIntervalMsMin;
+
+  constructor(env: ServerEnv, wal: Log, config: WalConfig, store: Pick<OrderedStore, 'reclaimSpace'> = {}) {
+    this.env = env;
+    this.wal = wal;
+    this.config = config;
+    this.disk = new LowDisk({
+      env,
+      segmentBytes: config.segmentBytes,
+      intervalMs: checkIntervalMs,
+      spareBytes: () => wal.spareBytes,
+      checked: (isLow, wasLow) => {
+        wal.setSpaceLow(this.disk.freeBytes - wal.spareBytes < sparesFactor * this.disk.thresholdBytes);
+        if (isLow) store.reclaimSpace?.(this.disk.freeBytes - wal.spareBytes);
+        if (isLow !== wasLow) this.lowDiskChanged(isLow);
+      },
+    });
+  }
+
+  get isDiskLow(): boolean {
+    return this.disk.isLow;
+  }
+
+  /** As of the last check; `Infinity` before the first. */
+  get freeBytes(): number {
+    return this.disk.freeBytes;
+  }
+
+  /** Why writes that add data are refused while this node leads; `undefined` when they are not. */
+  get shortage(): string | undefined {
+    if (this.disk.isLow) return 'the disk is nearly full';
+    return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or low on disk space' : undefined;
+  }
+
+  /** Checks free space if a check is due. Called once per heartbeat. */
+  check(): void {
+    this.disk.check();
+  }
+
+  /**
+   * Whether the leader should attempt a leadership transfer now. Returning true counts as an attempt and
+   * doubles the interval to the next one.
+   */
+  claimTransferAttempt(): boolean {
+    const nowMs = this.env.clock.nowMs();
+    if (!this.disk.isLow || nowMs < this.nextTransferMs) return false;
+    this.nextTransferMs = nowMs + this.transferIntervalMs;
+    this.transferIntervalMs = Math.min(2 * this.transferIntervalMs, transferIntervalMsMax);
+    return true;
+  }
+
+  /** Returns `NO_SPACE` if the write must be rejected; otherwise `undefined`. */
+  checkWrite(command: ClientCommand): KvorumError | undefined {
+    const { isLow } = this.disk;
+    if (!isLow && !this.wal.isOverQuota) return undefined;
+    const { operation } = command;
+    if (!operationRules[operation.kind].growsStore(operation) && this.hasSpaceToDelete()) return undefined;
+    const place = isLow
+      ? 'the disk of the leader is nearly full'
+      : 'the log of the leader is at wal.quotaBytes or low on disk space';
+    return new KvorumError('NO_SPACE', `${place}: delete data, free disk space, or raise the quota`);
+  }
+
+  private lowDiskChanged(isLow: boolean): void {
+    this.transferIntervalMs = transferIntervalMsMin;
+    const { freeBytes } = this.disk;
+    this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });
+  }
+
+  private hasSpaceToDelete(): boolean {
+    const { quotaBytes, segmentBytes } = this.config;
+    if (this.disk.freeBytes < fullSegments * segmentBytes) return false;
+    return this.wal.logBytes < quotaBytes * (1 + quotaSlackFraction);
+  }
+}

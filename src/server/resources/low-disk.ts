@@ -1,0 +1,62 @@
+// Detects a nearly full disk, with one threshold for all callers: the space that a node needs to keep writing
+// its log. Hysteresis keeps the result from flapping. Callers get the result of the last asynchronous check
+// and never block.
+
+import type { Millis, NodeEnv } from '../../base/env.js';
+
+/** The low-disk threshold, in WAL segments. */
+const lowSegments = 4;
+/** The disk stops being low only above this multiple of the threshold. */
+const recoveredFactor = 1.25;
+
+export interface LowDiskOptions {
+  readonly env: Pick<NodeEnv, 'clock' | 'disk'>;
+  /** The size of a WAL segment. */
+  readonly segmentBytes: number;
+  /** The minimum time between checks. */
+  readonly intervalMs: Millis;
+  /** Bytes that the node releases when space is short, which count as free. Default: 0. */
+  readonly spareBytes?: () => number;
+  /** Called after each successful check. */
+  checked(isLow: boolean, wasLow: boolean): void;
+}
+
+export class LowDisk {
+  readonly thresholdBytes: number;
+  private readonly options: LowDiskOptions;
+  private free = Infinity;
+  private low = false;
+  private isChecking = false;
+  private checkedMs = -Infinity;
+
+  constructor(options: LowDiskOptions) {
+    this.options = options;
+    this.thresholdBytes = lowSegments * options.segmentBytes;
+  }
+
+  get isLow(): boolean {
+    return this.low;
+  }
+
+  /** As of the last check; `Infinity` before the first. */
+  get freeBytes(): number {
+    return this.free;
+  }
+
+  /** Checks free space if a check is due. */
+  check(): void {
+    const { env, intervalMs, spareBytes, checked } = this.options;
+    if (this.isChecking || env.clock.nowMs() - this.checkedMs < intervalMs) return;
+    this.isChecking = true;
+    env.disk.freeBytes((error, freeBytes) => {
+      this.isChecking = false;
+      this.checkedMs = env.clock.nowMs();
+      // A failed check does not mean a full disk. If it is full, the next write reports that.
+      if (error !== undefined) return;
+      const wasLow = this.low;
+      this.free = freeBytes + (spareBytes?.() ?? 0);
+      this.low = this.free < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
+      checked(this.low, wasLow);
+    });
+  }
+}

@@ -1,0 +1,77 @@
+// Reads the process's file descriptor limit and current usage at startup. Node has already raised the soft
+// limit to the hard one by then. This file imports nothing from kvorum, because it runs before the other
+// modules load, and loading needs descriptors too.
+
+import { readdirSync, readFileSync } from 'node:fs';
+
+export interface OpenFiles {
+  /** The limit on open descriptors of all kinds, including sockets. */
+  readonly limit: number;
+  /** Where the limit was read from. */
+  readonly source: 'the system' | "Node's report" | 'an assumed default';
+  /** The number of open descriptors; `undefined` if the system does not report it. */
+  readonly openNow: number | undefined;
+}
+
+/** The common default, assumed if the limit cannot be read. */
+const usualLimit = 1_024;
+/** Stands for no limit. */
+const unlimited = 1_048_576;
+
+/**
+ * Loading the server opens about a hundred module files at once. With fewer descriptors than this it fails
+ * midway, with an obscure error about an arbitrary file.
+ */
+export const loadingFilesMin = 128;
+
+/** Why a node cannot even be loaded into this process; `undefined` when it can. */
+export function whyNotLoadable({ limit }: Pick<OpenFiles, 'limit'>): string | undefined {
+  if (limit >= loadingFilesMin) return undefined;
+  return `the file descriptor limit is ${limit}, but a node needs at least ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
+}
+
+export function openFilesOfProcess(): OpenFiles {
+  const openNow = countOpen();
+  const fromProc = procLimit();
+  if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openNow };
+  const reported = limitOf(reportedLimit());
+  if (reported !== undefined) return { limit: reported, source: "Node's report", openNow };
+  return { limit: usualLimit, source: 'an assumed default', openNow };
+}
+
+/** The soft limit in the text of `/proc/self/limits`. */
+export function softLimitIn(text: string): number | undefined {
+  return limitOf(/^Max open files\s+(\S+)/m.exec(text)?.[1]);
+}
+
+function procLimit(): number | undefined {
+  try {
+    return softLimitIn(readFileSync('/proc/self/limits', 'latin1'));
+  } catch {
+    // Not Linux.
+    return undefined;
+  }
+}
+
+/** Node's diagnostic report has the limit on all systems except Windows, but is slower to produce. */
+function reportedLimit(): unknown {
+  const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
+  return report.userLimits?.open_files?.soft;
+}
+
+function limitOf(value: unknown): number | undefined {
+  if (value === 'unlimited') return unlimited;
+  const limit = Number(value);
+  return value !== undefined && Number.isSafeInteger(limit) && limit > 0
+    ? Math.min(limit, unlimited)
+    : undefined;
+}
+
+function countOpen(): number | undefined {
+  try {
+    // Exclude the descriptor of this directory listing.
+    return readdirSync('/proc/self/fd').length - 1;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,63 @@
+// Snapshot statistics for the metrics, and a periodic log event while a member recovers from corruption. For
+// display only: no decision may depend on them.
+
+import type { Report, Timers } from '../../base/env.js';
+import type { EventOf, NodeEvent } from '../events.js';
+import type { Raft } from '../../raft/raft.js';
+
+/** Reasons for removing a staging store that has not failed. */
+export const removalReasons: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
+  idle: 'no data arrived for it',
+  unneeded: 'it is no longer needed',
+};
+
+/** Totals since the process started. */
+export interface SnapshotStats {
+  /** Bytes of keys and values sent in all snapshots, finished or not, and bytes received and made durable. */
+  readonly bytesSent: number;
+  readonly bytesReceived: number;
+}
+
+type CatchingUp = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'lastIndex'>;
+
+const catchingUpReportMs = 10_000;
+
+type Sent = Pick<SnapshotStats, 'bytesSent'>;
+
+/** The running replica, plus the totals of earlier replicas in this process. */
+export interface SnapshotSource {
+  readonly sentBefore: Sent;
+  readonly replica: { readonly sender: { readonly bytesSent: number } };
+  readonly installer: { readonly receiver: { readonly bytesWritten: number } };
+}
+
+/** The bytes sent by this process, including the running replica. Zero before the first replica. */
+export function sentThrough(source: Omit<SnapshotSource, 'installer'> | undefined): Sent {
+  if (source === undefined) return { bytesSent: 0 };
+  const { sentBefore, replica } = source;
+  return { bytesSent: sentBefore.bytesSent + replica.sender.bytesSent };
+}
+
+export function snapshotStatsOf(source: SnapshotSource | undefined): SnapshotStats {
+  return {
+    ...sentThrough(source),
+    bytesReceived: source?.installer.receiver.bytesWritten ?? 0,
+  };
+}
+
+/**
+ * Logs the progress of a member that recovers from disk corruption, every ten seconds until it votes again.
+ */
+export function reportCatchingUp(
+  env: { readonly timers: Timers; readonly report: Report<NodeEvent> },
+  replica: { readonly raft: CatchingUp; readonly isHalted: boolean },
+): void {
+  if (!replica.raft.isCatchingUp) return;
+  env.timers.set(catchingUpReportMs, () => {
+    const { raft, isHalted } = replica;
+    if (isHalted || !raft.isCatchingUp) return;
+    const { leaderId, appliedIndex, lastIndex } = raft;
+    env.report({ kind: 'catchingUp', leaderId, appliedIndex, lastIndex });
+    reportCatchingUp(env, replica);
+  });
+}

@@ -1,0 +1,130 @@
+// A batch of changes for one watcher group. It is encoded lazily into size-limited payloads, once for all
+// watchers. Every payload states whether its last revision continues in the next one.
+
+import type { KeyRecord, Revision } from '../../kv/commands.js';
+import { subMax, type HistoryPosition, type Version } from '../../kv/records/schema.js';
+import { encodeWatchFrames, type WatchedChange, type WatchFrame } from '../../wire/clients/watches.js';
+
+/** Which fields of each change are delivered. */
+export interface DeliveryOptions {
+  readonly keysOnly: boolean;
+  readonly previous: boolean;
+}
+
+/** Encoded frames, shared by reference count among any number of watchers. */
+export interface Payload {
+  readonly bytes: Uint8Array;
+  holders: number;
+}
+
+export function payloadOf(frames: readonly WatchFrame[]): Payload {
+  return { bytes: encodeWatchFrames(frames), holders: 0 };
+}
+
+/** One payload, and the history position that a watcher has reached after receiving it. */
+export interface Part {
+  readonly payload: Payload;
+  readonly place: HistoryPosition;
+  /** The index in the batch at which the next part starts. */
+  readonly next: number;
+}
+
+/** Bytes of keys and values per payload. A single larger change is allowed. */
+const partBytesMax = 65_536;
+/** The minimum overhead of a change, apart from its keys and values. */
+const changeBytes = 16;
+const noValue = new Uint8Array(0);
+
+export class EventBatch {
+  private readonly versions: readonly Version[];
+  private readonly through: Revision;
+  private readonly delivery: DeliveryOptions;
+  private readonly previousOf: (version: Version) => KeyRecord | undefined;
+  private readonly parts = new Map<number, Part>();
+
+  /**
+   * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
+   * have been partly delivered.
+   */
+  constructor(
+    versions: readonly Version[],
+    through: Revision,
+    delivery: DeliveryOptions,
+    previousOf: (version: Version) => KeyRecord | undefined,
+  ) {
+    this.versions = versions;
+    this.through = through;
+    this.delivery = delivery;
+    this.previousOf = previousOf;
+  }
+
+  get length(): number {
+    return this.versions.length;
+  }
+
+  /** The index of the first change after the given position. */
+  indexAfter({ revision, sub }: HistoryPosition): number {
+    const { versions } = this;
+    const isAfter = (version: Version): boolean =>
+      version.modRevision > revision || (version.modRevision === revision && version.sub > sub);
+    // The common case: the whole batch is new.
+    const first = versions[0];
+    if (first === undefined || isAfter(first)) return 0;
+    const at = versions.findIndex(isAfter);
+    return at < 0 ? versions.length : at;
+  }
+
+  /** `from` must be less than `length`. */
+  partFrom(from: number): Part {
+    let part = this.parts.get(from);
+    if (part === undefined) {
+      part = this.make(from);
+      this.parts.set(from, part);
+    }
+    return part;
+  }
+
+  private make(from: number): Part {
+    const { versions } = this;
+    const frames: WatchFrame[] = [];
+    let changes: WatchedChange[] = [];
+    let bytes = 0;
+    let at = from;
+    while (at < versions.length) {
+      const version = versions[at] as Version;
+      bytes += this.bytesOf(version);
+      if (at > from && bytes > partBytesMax) break;
+      changes.push(this.changeOf(version));
+      at++;
+      const { modRevision: revision } = version;
+      if (versions[at]?.modRevision === revision) continue;
+      frames.push({ kind: 'changes', revision, more: false, changes });
+      changes = [];
+    }
+    const { modRevision: revision, sub } = versions[at - 1] as Version;
+    if (changes.length > 0) frames.push({ kind: 'changes', revision, more: true, changes });
+    const isWhole = changes.length === 0;
+    const deliveredRevision = at === versions.length ? this.through : revision;
+    return {
+      payload: payloadOf(frames),
+      place: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
+      next: at,
+    };
+  }
+
+  private bytesOf({ key, valueBytes, previousValueBytes }: Version): number {
+    const { keysOnly, previous } = this.delivery;
+    const ownBytes = changeBytes + key.length + (keysOnly ? 0 : valueBytes);
+    return previous ? ownBytes + key.length + previousValueBytes : ownBytes;
+  }
+
+  /** Copies field by field for speed, since this runs for every change. */
+  private changeOf(change: Version): WatchedChange {
+    const { keysOnly, previous: wantsPrevious } = this.delivery;
+    const { key, createRevision, version, leaseId, sub } = change;
+    const value = keysOnly ? noValue : change.value;
+    let previous = wantsPrevious ? this.previousOf(change) : undefined;
+    if (keysOnly && previous !== undefined) previous = { ...previous, value: noValue };
+    return { key, value, createRevision, version, leaseId, sub, previous };
+  }
+}

@@ -1,0 +1,122 @@
+// Groups watchers that have the same ranges and options, so that changes are matched once per group. The
+// memory used by their ranges is bounded.
+
+import { KvorumError } from '../../base/errors.js';
+import type { KeyRecord } from '../../kv/commands.js';
+import type { Version } from '../../kv/records/schema.js';
+import type { Revisions } from '../../kv/state-machine.js';
+import type { WatchRequest } from '../../wire/clients/watches.js';
+import { EventBatch, type DeliveryOptions } from './event-batch.js';
+import { normalized, RangeIndex } from './range-index.js';
+import type { WatcherGroup, Watcher } from './watcher.js';
+
+/** The total size of all group names, which contain their ranges. */
+const nameBytesMax = 64 * 1_048_576;
+/** Up to this many groups are matched by linear search. More use the range index. */
+const linearSearchMax = 8;
+/** Groups that receive the same changes share their payloads, if there are at most this many changes. */
+const sharedChangesMax = 16;
+
+export class WatcherGroups {
+  private readonly index: RangeIndex<WatcherGroup>;
+  private readonly byName = new Map<string, WatcherGroup>();
+  private nameBytes = 0;
+
+  /** `seed` seeds the range index. */
+  constructor(seed: number) {
+    this.index = new RangeIndex(seed);
+  }
+
+  /**
+   * Finds or creates the request's group. Throws `INVALID_ARGUMENT` if all ranges are empty, and `OVERLOADED`
+   * if the memory limit for ranges is reached.
+   */
+  groupFor(request: WatchRequest): WatcherGroup {
+    const { only, keysOnly, previous } = request;
+    const ranges = normalized(request.ranges);
+    if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a non-empty key range');
+    const name = JSON.stringify([only, keysOnly, previous, ranges]);
+    const known = this.byName.get(name);
+    if (known !== undefined) return known;
+    if (this.nameBytes + name.length > nameBytesMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `watch ranges on this node have reached the limit of ${nameBytesMax} bytes; try another node, or use shorter range keys`,
+      );
+    }
+    const group = { name, ranges, only, keysOnly, previous, watchers: new Set<Watcher>(), gathered: [] };
+    this.nameBytes += name.length;
+    this.byName.set(name, group);
+    for (const range of ranges) this.index.add(range, group);
+    return group;
+  }
+
+  /** Removes the watcher, and its group if that becomes empty. */
+  remove(watcher: Watcher): void {
+    const { group } = watcher;
+    group.watchers.delete(watcher);
+    if (group.watchers.size > 0) return;
+    this.nameBytes -= group.name.length;
+    this.byName.delete(group.name);
+    for (const range of group.ranges) this.index.remove(range, group);
+  }
+
+  /**
+   * Yields each group that has matching changes, with those changes. If `wanted` is given, yields only those
+   * groups, in that order.
+   */
+  *gather(
+    { versions, through }: Revisions,
+    wanted: ReadonlySet<WatcherGroup> | undefined,
+    previousOf: (version: Version) => KeyRecord | undefined,
+  ): Generator<readonly [WatcherGroup, EventBatch]> {
+    const shared = new Map<string, EventBatch>();
+    for (const group of this.matchingGroups(versions, wanted)) {
+      const { gathered } = group;
+      group.gathered = [];
+      if (gathered.length === 0) continue;
+      const name = gathered.length > sharedChangesMax ? undefined : nameOf(gathered, group);
+      let batch = name === undefined ? undefined : shared.get(name);
+      if (batch === undefined) {
+        batch = new EventBatch(gathered, through, group, previousOf);
+        if (name !== undefined) shared.set(name, batch);
+      }
+      yield [group, batch];
+    }
+  }
+
+  private matchingGroups(
+    versions: readonly Version[],
+    wanted: ReadonlySet<WatcherGroup> | undefined,
+  ): Iterable<WatcherGroup> {
+    if (wanted !== undefined && wanted.size <= linearSearchMax) {
+      for (const group of wanted) group.gathered = versions.filter((groupFor) => isFor(group, groupFor));
+      return wanted;
+    }
+    const matchingGroups = new Set<WatcherGroup>();
+    for (const version of versions) {
+      this.index.visitAt(version.key, (group) => {
+        if (!isOfKind(group, version) || wanted?.has(group) === false) return;
+        matchingGroups.add(group);
+        group.gathered.push(version);
+      });
+    }
+    return wanted ?? matchingGroups;
+  }
+}
+
+function isFor(group: WatcherGroup, version: Version): boolean {
+  const { key } = version;
+  const isOwn = group.ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
+  return isOwn && isOfKind(group, version);
+}
+
+function isOfKind({ only }: WatcherGroup, { deleted }: Version): boolean {
+  return only === 'all' || deleted === (only === 'deletes');
+}
+
+/** A key for sharing payloads: the delivery options and the history positions of the changes. */
+function nameOf(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
+  const positions = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
+  return `${keysOnly} ${previous} ${positions.join()}`;
+}

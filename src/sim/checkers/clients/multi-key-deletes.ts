@@ -1,0 +1,53 @@
+// Supports the linearizability check of multi-key deletes. Each key may be linearizable alone although no
+// single instant fits the delete in all of them, which means that a client saw a partial delete.
+//
+// Fixing the delete's instant makes the keys independent again. Only return times are tried: operations
+// concurrent with any other instant are also concurrent with the next return. Each delete is checked
+// separately.
+
+import type { HistoryOperation } from '../../history/file.js';
+
+type ByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
+
+/** When a delete took effect. A delete with an unknown outcome may never have. */
+type Instant = number | 'never';
+
+/** One key's operations, with the delete fixed at one instant. */
+export interface FixedKey {
+  readonly key: string;
+  readonly operations: readonly HistoryOperation[];
+}
+
+export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
+  return op === 'delete' && (keys?.length ?? 1) > 1 && out.st !== 'fail';
+}
+
+/** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
+export function* fixedKeys(deletion: HistoryOperation, byKey: ByKey): Generator<FixedKey[]> {
+  const { keys = [] } = deletion;
+  for (const instant of candidateInstants(deletion, byKey)) {
+    yield keys.map((key) => ({ key, operations: withDeleteAt(byKey.get(key) ?? [], deletion, instant) }));
+  }
+}
+
+function candidateInstants(deletion: HistoryOperation, byKey: ByKey): Instant[] {
+  const isOpen = deletion.out.st === 'unknown';
+  const end = isOpen ? Infinity : (deletion.ret ?? Infinity);
+  const returns = (deletion.keys ?? []).flatMap((key) =>
+    (byKey.get(key) ?? []).map(({ ret }) => ret ?? Infinity),
+  );
+  const within = returns.filter((ret) => ret >= deletion.call && ret <= end && ret < Infinity);
+  return [...(isOpen ? (['never'] as const) : []), ...[...new Set(within)].sort((a, b) => a - b)];
+}
+
+function withDeleteAt(
+  operations: readonly HistoryOperation[],
+  deletion: HistoryOperation,
+  instant: Instant,
+): HistoryOperation[] {
+  const others = operations.filter((other) => other !== deletion);
+  if (instant === 'never') return others;
+  // Fixing the instant also decides that the delete happened.
+  const out = deletion.out.st === 'unknown' ? ({ st: 'ok' } as const) : deletion.out;
+  return [...others, { ...deletion, call: instant, ret: instant, out }];
+}

@@ -1,0 +1,87 @@
+// Checks that an attacker who can reach every node but lacks the cluster secret has no effect. While a node
+// handles the attacker's message, it must not close any other link or pass any peer input to Raft, so no
+// term, vote, log or connection can be affected. An unauthenticated peer may learn only node names, its
+// link's nonce and error messages.
+
+import type { NodeId } from '../../../base/env.js';
+import { toHex } from '../../../base/bytes.js';
+import type { Input } from '../../../raft/io.js';
+import { decodeBootstrap } from '../../../wire/commands/entry-codec.js';
+import type { PeerBootstrap, PeerFrame } from '../../../wire/peers/frames.js';
+import type { Violations } from '../violations.js';
+
+/** The Raft inputs that originate from peers. */
+const fromPeers: readonly Input['kind'][] = ['message', 'peerDown', 'peerUp', 'peerReset', 'snapshotEnded'];
+
+export class AttackerChecker {
+  private readonly violations: Violations;
+  private readonly attacker: string;
+  private readonly isMember: (nodeId: string) => boolean;
+  /** With mTLS, the attacker must receive nothing at all. */
+  isCertified = false;
+  /** The node that is handling the attacker's input in the current event. */
+  private receiver: NodeId | undefined;
+  /** Maps each secret value to its description. */
+  private readonly secrets = new Map<string, string>();
+
+  /**
+   * `attacker` is the attacker's host name. `isMember` returns whether a node belongs to a cluster; one that
+   * does not has nothing to hide, and no secret to authenticate peers with.
+   */
+  constructor(violations: Violations, attacker: string, isMember: (nodeId: string) => boolean) {
+    this.violations = violations;
+    this.attacker = attacker;
+    this.isMember = isMember;
+  }
+
+  eventBegins(): void {
+    this.receiver = undefined;
+  }
+
+  heard(from: string, by: NodeId): void {
+    if (from === this.attacker) this.receiver = by;
+  }
+
+  /** Called when a node closes a peer link. */
+  closed(by: NodeId, to: string, reason: string): void {
+    if (to === this.attacker) this.checkNoLeak(by, reason);
+    else if (this.receiver === by && this.isMember(by))
+      this.add(by, `it closed its link with ${to} as a result: ${reason}`);
+  }
+
+  /** Called after each Raft step. */
+  stepped(nodeId: NodeId, input: Input): void {
+    if (this.receiver !== nodeId || !fromPeers.includes(input.kind)) return;
+    const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
+    this.add(nodeId, `Raft received ${what} as a result`);
+  }
+
+  /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
+  recordSecrets({ formation, secret }: PeerBootstrap): void {
+    if (this.secrets.size > 0) return;
+    const { clusterId, members } = decodeBootstrap(formation);
+    this.secrets.set(toHex(secret), 'the secret of the cluster');
+    this.secrets.set(clusterId, "the cluster's id");
+    for (const { nodeId, instanceId } of members)
+      this.secrets.set(instanceId, `the instance id of ${nodeId}`);
+  }
+
+  sentToAttacker(by: NodeId, frame: PeerFrame): void {
+    if (this.isCertified)
+      this.add(by, `it sent a ${frame.kind} to the attacker, which has no member certificate`);
+    else if (frame.kind === 'refusal') this.checkNoLeak(by, frame.message);
+    else if (frame.kind !== 'hello')
+      this.add(by, `it sent a ${frame.kind} to the attacker, which is unauthenticated`);
+    else if (frame.instanceId !== undefined && this.isMember(by))
+      this.add(by, 'its hello revealed its instance id');
+  }
+
+  private checkNoLeak(by: NodeId, text: string): void {
+    for (const [secret, what] of this.secrets) if (text.includes(secret)) this.add(by, `it revealed ${what}`);
+    if (/\bterm \d/.test(text)) this.add(by, `it revealed a term: ${text}`);
+  }
+
+  private add(where: NodeId, what: string): void {
+    this.violations.add('stranger', where, `an attacker contacted the node, and ${what}`);
+  }
+}

@@ -1,0 +1,205 @@
+// Checks that votes and acknowledgements survive crashes: "Updated on stable storage before responding to
+// RPCs" (Figure 2). They are recorded from outgoing messages and must be durable when sent. After a restart
+// the node must still have its term, its vote and every acknowledged entry that it has not replaced.
+//
+// A node with a corrupt disk may forget them, so it must not vote or stand for election until it has caught
+// up.
+
+import { assertNever } from '../../../base/assert.js';
+import type { NodeId } from '../../../base/env.js';
+import type { Message } from '../../../raft/messages.js';
+import type { LogIndex, Term } from '../../../raft/types.js';
+import { isRebuilt, type Observation, type RaftChecker } from './node-view.js';
+import type { Violations } from '../violations.js';
+
+interface Commitments {
+  /** The highest term in any message that the node sent, excluding pre-votes. */
+  term: Term;
+  /** Its vote in each term. */
+  readonly votes: Map<Term, NodeId>;
+  /** The last entry acknowledged and not replaced since, and the hash of the log up to it. */
+  acknowledgedIndex: LogIndex;
+  acknowledgedHash: number | undefined;
+  /** The highest term in which the node acknowledged entries. Kept across rebuilds. */
+  followedTerm: Term;
+}
+
+export class DurableAckChecker implements RaftChecker {
+  private readonly violations: Violations;
+  private readonly byNode = new Map<NodeId, Commitments>();
+
+  constructor(violations: Violations) {
+    this.violations = violations;
+  }
+
+  /** The last entry that the node acknowledged and did not replace since. */
+  acknowledgedIndexOf(nodeId: NodeId): LogIndex {
+    return this.commitmentsOf(nodeId).acknowledgedIndex;
+  }
+
+  /**
+   * Records an outgoing message; `node` is the sender's last observation. `isCutShort` means that the sender
+   * crashed during the event, so its disk may be ahead of that observation.
+   */
+  sent(message: Message, node: Observation, isCutShort: boolean): void {
+    const commitments = this.commitmentsOf(message.from);
+    if (node.isCatchingUp && isVoteOrCandidacy(message)) {
+      const text = `sends ${message.kind} of term ${message.term}, but it is still catching up after a repair`;
+      this.violations.add('catchingUpVote', message.from, text);
+    }
+    const recordTerm = (): void => {
+      commitments.term = Math.max(commitments.term, message.term);
+    };
+    switch (message.kind) {
+      case 'preVote':
+      case 'preVoteResult':
+        return;
+      case 'requestVote':
+        this.vote(commitments, message.from, message.term, message.from);
+        return recordTerm();
+      case 'requestVoteResult':
+        if (message.voteGranted) this.vote(commitments, message.from, message.term, message.to);
+        return recordTerm();
+      case 'appendEntriesResult':
+        recordTerm();
+        if (!message.success) return;
+        commitments.followedTerm = Math.max(commitments.followedTerm, message.term);
+        this.acknowledge(commitments, message.matchIndex, message.term, node, isCutShort);
+        return;
+      case 'appendEntries':
+      case 'heartbeat':
+      case 'heartbeatResult':
+      case 'historyDiffers':
+      case 'readIndex':
+      case 'readIndexResult':
+      case 'timeoutNow':
+        return recordTerm();
+      default:
+        assertNever(message);
+    }
+  }
+
+  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
+    const commitments = this.commitmentsOf(now.nodeId);
+    if (before !== undefined) {
+      if (now.truncatedFrom === undefined || now.truncatedFrom > commitments.acknowledgedIndex) return;
+      this.setAcknowledged(commitments, now.truncatedFrom - 1, now);
+    } else if (isRebuilt(now, earlier)) {
+      this.checkRebuild(now, commitments);
+      // No peer knows a term above the node's starting term, so votes in higher terms never counted. Earlier
+      // votes are kept: a second vote in the same term would still be a violation.
+      for (const term of commitments.votes.keys()) if (term > now.currentTerm) commitments.votes.delete(term);
+      // The node starts with a vote for itself, so it cannot vote again in that term.
+      if (now.votedFor !== undefined) commitments.votes.set(now.currentTerm, now.votedFor);
+      commitments.term = now.currentTerm;
+      this.setAcknowledged(commitments, Math.min(commitments.acknowledgedIndex, now.lastIndex), now);
+    } else {
+      this.checkRestart(now, commitments, earlier);
+    }
+  }
+
+  /**
+   * Checks a rebuilt member's starting term and vote. Any leader was elected by a majority, which includes a
+   * peer that the member consulted, so the member starts in at least that leader's term. It must not be free
+   * to vote in a term in which it may already have voted.
+   */
+  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: Commitments): void {
+    if (currentTerm < commitments.followedTerm) {
+      const message = `was rebuilt in term ${currentTerm} after following the leader of term ${commitments.followedTerm}`;
+      this.violations.add('durableVote', nodeId, message);
+    }
+    const vote = commitments.votes.get(currentTerm);
+    if (vote === undefined || votedFor !== undefined) return;
+    const message = `was rebuilt in term ${currentTerm} with no vote, although it voted for ${vote}`;
+    this.violations.add('durableVote', nodeId, message);
+  }
+
+  private acknowledge(
+    commitments: Commitments,
+    matchIndex: LogIndex,
+    term: Term,
+    node: Observation,
+    isCutShort: boolean,
+  ): void {
+    // A response to a former leader may refer to entries that a newer leader has since replaced.
+    const isCurrent = term >= node.currentTerm && !isCutShort;
+    if (matchIndex > node.lastIndex || (isCurrent && matchIndex > node.durableIndex)) {
+      if (!isCurrent) return;
+      const text = `acknowledged entry ${matchIndex}, holds ${node.lastIndex}, durably ${node.durableIndex}`;
+      this.violations.add('durableAcknowledgement', node.nodeId, text);
+    } else if (matchIndex > commitments.acknowledgedIndex) {
+      this.setAcknowledged(commitments, matchIndex, node);
+    }
+  }
+
+  private checkRestart(now: Observation, commitments: Commitments, earlier: Observation | undefined): void {
+    if (now.currentTerm < commitments.term) {
+      const message = `restarted in term ${now.currentTerm} after sending messages in term ${commitments.term}`;
+      this.violations.add('durableVote', now.nodeId, message);
+    }
+    const vote = commitments.votes.get(now.currentTerm);
+    if (vote !== undefined && now.votedFor !== vote) {
+      const message = `forgot its vote for ${vote} in term ${now.currentTerm}, holds ${now.votedFor}`;
+      this.violations.add('durableVote', now.nodeId, message);
+    }
+    const { acknowledgedIndex, acknowledgedHash } = commitments;
+    // The log's base entry is committed, and is compared with the other nodes elsewhere.
+    if (acknowledgedIndex <= now.log.baseIndex) return;
+    if (now.log.hashAt(acknowledgedIndex) === acknowledgedHash) return;
+    if (this.isReplacedBySnapshot(now, earlier)) {
+      this.setAcknowledged(commitments, Math.min(acknowledgedIndex, now.lastIndex), now);
+      return;
+    }
+    const message = `acknowledged the log up to ${acknowledgedIndex}, restarted with up to ${now.lastIndex}`;
+    this.violations.add('durableAcknowledgement', now.nodeId, message);
+  }
+
+  /**
+   * "If existing log entry has same index and term as snapshot's last included entry, retain log entries
+   * following it" (Figure 5.3): a snapshot may replace only a log that conflicts with it.
+   */
+  private isReplacedBySnapshot(now: Observation, earlier: Observation | undefined): boolean {
+    const { baseIndex } = now.log;
+    if (earlier === undefined || baseIndex === 0 || earlier.log.baseIndex > baseIndex) return false;
+    return earlier.log.hashAt(baseIndex) !== now.log.hashAt(baseIndex);
+  }
+
+  private setAcknowledged(commitments: Commitments, index: LogIndex, node: Observation): void {
+    commitments.acknowledgedIndex = index;
+    commitments.acknowledgedHash = node.log.hashAt(index);
+  }
+
+  private vote(commitments: Commitments, nodeId: NodeId, term: Term, candidate: NodeId): void {
+    const known = commitments.votes.get(term);
+    if (known === undefined) commitments.votes.set(term, candidate);
+    else if (known !== candidate) {
+      this.violations.add('durableVote', nodeId, `voted for ${known} and for ${candidate} in term ${term}`);
+    }
+  }
+
+  /** Discards the node's recorded votes and acknowledgements. */
+  forget(nodeId: NodeId): void {
+    this.byNode.delete(nodeId);
+  }
+
+  private commitmentsOf(nodeId: NodeId): Commitments {
+    let commitments = this.byNode.get(nodeId);
+    if (commitments === undefined) {
+      commitments = {
+        term: 0,
+        votes: new Map(),
+        acknowledgedIndex: 0,
+        acknowledgedHash: 0,
+        followedTerm: 0,
+      };
+      this.byNode.set(nodeId, commitments);
+    }
+    return commitments;
+  }
+}
+
+function isVoteOrCandidacy(message: Message): boolean {
+  if (message.kind === 'requestVote' || message.kind === 'preVote') return true;
+  const isResponse = message.kind === 'requestVoteResult' || message.kind === 'preVoteResult';
+  return isResponse && message.voteGranted;
+}

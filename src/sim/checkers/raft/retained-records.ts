@@ -1,0 +1,54 @@
+// Normalizes a store's records so that replicas can be compared. Each replica garbage-collects compacted
+// history at its own pace, so this computes what would remain after a complete collection.
+
+import type { ByteString } from '../../../base/bytes.js';
+import { clearCompactedLinks } from '../../../kv/records/skip-list.js';
+import {
+  appliedKey,
+  decodeApplied,
+  decodeLive,
+  decodeTombstone,
+  encodeLive,
+  encodeTombstone,
+  livePrefix,
+  positionOf,
+  tombstonePrefix,
+} from '../../../kv/records/schema.js';
+import { recordKindOf } from '../../../kv/record-kinds.js';
+import { decodeVersion } from '../../../kv/records/version-record.js';
+import type { StoreRecord } from '../../../kv/store.js';
+
+/** Returns the records that survive garbage collection, ascending. Throws CORRUPT. */
+export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] {
+  const applied = records.find(({ key }) => key === appliedKey);
+  const compacted = applied === undefined ? 0 : decodeApplied(applied.value).compactedRevision;
+  if (compacted === 0) return records.filter((record) => !isLocal(record));
+  const current = new Map<ByteString, ByteString>();
+  for (const { key: storeKey, value } of records) {
+    const position = positionOf(storeKey);
+    if (position === undefined || position.revision > compacted) continue;
+    const { key, deleted } = decodeVersion(value, undefined, position.revision, position.sub);
+    if (deleted) current.delete(key);
+    else current.set(key, storeKey);
+  }
+  const isCurrent = new Set(current.values());
+  return records.flatMap((record): StoreRecord[] => {
+    const { key, value } = record;
+    if (isLocal(record)) return [];
+    const position = positionOf(key);
+    if (position !== undefined) return position.revision > compacted || isCurrent.has(key) ? [record] : [];
+    if (key.startsWith(livePrefix)) {
+      const head = decodeLive(value, key);
+      const milestones = clearCompactedLinks(head.milestones, compacted);
+      return [{ key, value: encodeLive({ ...head, milestones }) }];
+    }
+    if (!key.startsWith(tombstonePrefix)) return [record];
+    const head = decodeTombstone(value, key);
+    const milestones = clearCompactedLinks(head.milestones, compacted);
+    return head.modRevision <= compacted ? [] : [{ key, value: encodeTombstone({ ...head, milestones }) }];
+  });
+}
+
+function isLocal({ key }: StoreRecord): boolean {
+  return recordKindOf(key)?.inSnapshot === 'local';
+}

@@ -1,0 +1,84 @@
+// Adds watchers to a fifth of the plans and, independently, lease-based locks to a fifth. Both are added to a
+// finished plan from separate random streams, so other plans are unaffected.
+
+import type { Prng } from '../../base/prng.js';
+import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
+
+const watchedShare = 0.2;
+/** Larger than what a node buffers for one watcher or sends at once. */
+const largeValueBytes = 40_000;
+/** The total size of large values, chosen to fit in the log and the store. */
+const largeBytesMax = 2_000_000;
+
+/** Adds watchers to some plans. */
+export function withWatchers(random: Prng, plan: Plan): Plan {
+  if (!random.chance(watchedShare) || plan.clients.length === 0) return plan;
+  // Watchers at the same position can share one history read after a failover.
+  const atMs = random.integer(0, plan.safetyMs / 2);
+  const isTogether = random.chance(0.5);
+  const watchers = Array.from({ length: random.integer(1, 6) }, (): WatcherPlan => {
+    const begins = isTogether ? atMs : random.integer(0, plan.safetyMs - 1);
+    return generateWatcher(random, plan, begins);
+  });
+  // A run that limits elections must not be slowed by extra load.
+  const largeShare = plan.steady === undefined ? random.pick([0, 0.05, 0.3]) : 0;
+  return { ...plan, watchers, operations: withLargeValues(random, plan.operations, largeShare) };
+}
+
+function generateWatcher(random: Prng, { clients, safetyMs }: Plan, atMs: number): WatcherPlan {
+  return {
+    client: random.integer(0, clients.length - 1),
+    atMs,
+    prefix: random.pick(['', '', 'key/', 'key/1']),
+    from: random.pick(['now', 'place', 'place', 'current']),
+    afterRevision: random.chance(0.7) ? 0 : random.integer(1, 200),
+    previous: random.chance(0.5),
+    windowBytes: random.pick([1, 5_000, 262_144]),
+    readsEveryMs: random.chance(0.5) ? 0 : random.pick([50, 1_000, 7_000]),
+    restartsEveryMs: random.chance(0.6) ? 0 : Math.ceil(safetyMs / random.pick([3, 10, 40])),
+  };
+}
+
+/** Enlarges some values, because a slow watcher falls behind only under enough data. */
+function withLargeValues(
+  random: Prng,
+  operations: readonly PlannedOperation[],
+  share: number,
+): PlannedOperation[] {
+  let leftBytes = largeBytesMax;
+  return operations.map((operation) => {
+    if (operation.kind !== 'put' || leftBytes <= 0 || !random.chance(share)) return operation;
+    leftBytes -= largeValueBytes;
+    return { ...operation, valueBytes: largeValueBytes };
+  });
+}
+
+const leasedShare = 0.2;
+/**
+ * The share of lease runs with a stalling holder. Random faults rarely hit between a lease check and the next
+ * write.
+ */
+const stallingShare = 0.2;
+
+/** Adds leaseholders to some plans. */
+export function withLeaseholders(random: Prng, plan: Plan): Plan {
+  const { clients, machines, safetyMs } = plan;
+  // In a mixed-version run, not every version supports leases.
+  const isMixed = machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
+  // A run that limits elections must not be slowed by extra load.
+  if (!random.chance(leasedShare) || clients.length === 0 || isMixed || plan.steady !== undefined)
+    return plan;
+  const ttlMs = random.pick([1_000, 2_000, 5_000]);
+  const leaseholders = Array.from({ length: random.integer(2, 4) }, (): LeaseholderPlan => {
+    return {
+      client: random.integer(0, clients.length - 1),
+      atMs: random.integer(0, safetyMs / 4),
+      ttlMs,
+      holdsMs: random.integer(0, 3 * ttlMs),
+      endsBy: random.pick(['revoking', 'revoking', 'forgetting']),
+    };
+  });
+  const [first, ...others] = leaseholders;
+  if (first === undefined || !random.chance(stallingShare)) return { ...plan, leaseholders };
+  return { ...plan, leaseholders: [{ ...first, endsBy: 'stalling' }, ...others] };
+}

@@ -1,0 +1,143 @@
+// Validators for plan files. Each checks one value and reports its path on failure. An object validator needs
+// a check for every field of its type, which the compiler enforces.
+
+import { toBytes } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+
+/** Throws INVALID_ARGUMENT with `path` if the value is invalid. */
+export type Check = (value: unknown, path: string) => void;
+
+/** One check for each field, also for those that may be absent. */
+export type FieldChecks<T> = { readonly [Field in keyof T]-?: Check };
+
+/** Throws INVALID_ARGUMENT for the value at `path`. */
+export function reject(path: string, problem: string): never {
+  throw new KvorumError('INVALID_ARGUMENT', `invalid plan: ${path} ${problem}`, { details: { path } });
+}
+
+/** `faults[3].untilMs` from `faults[3]` and `untilMs`. */
+export function path(parent: string, field: string): string {
+  return parent === '' ? field : `${parent}.${field}`;
+}
+
+/** An object with these fields and no others. */
+export function objectOf<T extends object>(shape: FieldChecks<T>): Check {
+  const checks = new Map<string, Check>(Object.entries(shape));
+  return (value, where) => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+      reject(where, `is ${formatValue(value)}, not an object`);
+    }
+    const fields = value as Readonly<Record<string, unknown>>;
+    for (const [field, check] of checks) {
+      if (Object.hasOwn(fields, field)) check(fields[field], path(where, field));
+      else if (!optionals.has(check)) reject(path(where, field), 'is missing');
+    }
+    const unknown = Object.keys(fields).find((field) => !checks.has(field));
+    if (unknown !== undefined) {
+      reject(path(where, unknown), `is not known; the fields are ${[...checks.keys()].join(', ')}`);
+    }
+  };
+}
+
+export function list(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check {
+  return (value, where) => {
+    if (!Array.isArray(value)) reject(where, `is ${formatValue(value)}, not a list`);
+    if (value.length > lengthMax) {
+      reject(where, `has ${value.length} items, the limit is ${lengthMax}`);
+    }
+    for (const [i, item] of value.entries()) check(item, `${where}[${i}]`);
+  };
+}
+
+const optionals = new WeakSet<Check>();
+
+/** The field may be absent. */
+export function optional(check: Check): Check {
+  const copy: Check = (value, where) => check(value, where);
+  optionals.add(copy);
+  return copy;
+}
+
+/** Accepts the members of a string union. The compiler requires `known` to list all of them. */
+export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
+  const words = Object.keys(known);
+  return (value, where) => {
+    if (typeof value !== 'string' || !words.includes(value)) {
+      reject(where, `is ${formatValue(value)}, not one of ${words.join(', ')}`);
+    }
+  };
+}
+
+export const text: Check = (value, where) => {
+  if (typeof value !== 'string' || value === '')
+    reject(where, `is ${formatValue(value)}, not a non-empty string`);
+};
+
+/** Like `textUpTo`, but also accepts the empty string. */
+export function prefixUpTo(bytesMax: number): Check {
+  const check = textUpTo(bytesMax);
+  return (value, where) => {
+    if (value !== '') check(value, where);
+  };
+}
+
+/** Accepts a non-empty string of at most `bytesMax` UTF-8 bytes. */
+export function textUpTo(bytesMax: number): Check {
+  return (value, where) => {
+    text(value, where);
+    const bytes = toBytes(value as string).length;
+    if (bytes > bytesMax) reject(where, `has ${bytes} bytes, the limit is ${bytesMax}`);
+  };
+}
+
+export const boolean: Check = (value, where) => {
+  if (typeof value !== 'boolean') reject(where, `is ${formatValue(value)}, not true or false`);
+};
+
+export const number: Check = (value, where) => within(value, where, -1e15, 1e15);
+
+/** A time, a count or a size: 0 or more. */
+export const time: Check = (value, where) => within(value, where, 0, 1e15);
+
+export const positive: Check = (value, where) => {
+  within(value, where, 0, 1e15);
+  if (value === 0) reject(where, 'is 0, it must be positive');
+};
+
+/** 0 to 1. */
+export const fraction: Check = (value, where) => within(value, where, 0, 1);
+
+export const integer: Check = (value, where) => {
+  if (!Number.isSafeInteger(value)) reject(where, `is ${formatValue(value)}, not a whole number`);
+};
+
+export function numberFrom(min: number, max: number): Check {
+  return (value, where) => within(value, where, min, max);
+}
+
+/** A whole number, from `min` to `max`. */
+export function integerFrom(min: number, max: number): Check {
+  return (value, where) => {
+    integer(value, where);
+    within(value, where, min, max);
+  };
+}
+
+/** Directed routes between hosts: `[["n1", "n2"], …]`. */
+export const ways: Check = list((value, where) => {
+  if (!Array.isArray(value) || value.length !== 2) reject(where, `is ${formatValue(value)}, not [from, to]`);
+  list(text)(value, where);
+});
+
+function within(value: unknown, where: string, min: number, max: number): void {
+  if (typeof value !== 'number' || !Number.isFinite(value))
+    reject(where, `is ${formatValue(value)}, not a number`);
+  if (value < min || value > max) reject(where, `is ${value}, it must be from ${min} to ${max}`);
+}
+
+const shownLengthMax = 60;
+
+function formatValue(value: unknown): string {
+  const words = JSON.stringify(value) ?? 'nothing';
+  return words.length > shownLengthMax ? `${words.slice(0, shownLengthMax)}…` : words;
+}

@@ -1,0 +1,191 @@
+// The leader lease scenario. A leader is replaced while a client keeps reading from it, in each of the ways
+// in which it could overestimate its lease. That client can reach no other node, so it does not learn of the
+// new leader first.
+
+import type { Prng } from '../../../base/prng.js';
+import { forceLeader } from '../compound-faults.js';
+import type { Fault, Route } from '../faults.js';
+import type { ClientPlan, Plan, PlannedOperation } from '../plan.js';
+import { ordinaryReplication } from '../timings.js';
+import { bothDirections, routesBetween } from '../topologies.js';
+
+/** The roles and times of one round. */
+interface Round {
+  readonly atMs: number;
+  /** The end of the leader's isolation. */
+  readonly untilMs: number;
+  readonly leader: number;
+  readonly others: readonly [number, number];
+  readonly names: readonly string[];
+  /** The clients that write. While they are cut off, all logs stay equal. */
+  readonly writers: readonly string[];
+  /** The routes from the leader to the followers; `back` has the reverse routes. */
+  readonly out: readonly Route[];
+  readonly back: readonly Route[];
+}
+
+const times = {
+  heartbeatIntervalMs: 50,
+  electionTimeoutMsMin: 400,
+  electionTimeoutMsMax: 450,
+  diskHungMs: 1_500,
+};
+/** Keeps the whole log, so that no member needs a snapshot. */
+const longLog = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
+const safetyMs = 20_000;
+const firstRoundMs = 2_000;
+/** Long enough for cut links to reconnect before the next round. */
+const roundMs = 3_500;
+/**
+ * The followers are paused long enough to forget the previous leader, and see the vote request first when
+ * they resume.
+ */
+const forceLeaderMs = 700;
+const isolatedMs = 1_500;
+
+/** Applies the scenario to a plan with at least three machines, keeping its first three and its clients. */
+export function leases(random: Prng, drawn: Plan): Plan {
+  const { core, watchers, ...plan } = drawn;
+  void [core, watchers];
+  const machines = plan.machines.slice(0, 3);
+  // Always the same node, because pausing the others would depose a different leader.
+  const leader = random.integer(0, 2);
+  const clients = plan.clients.map(({ name }): ClientPlan => {
+    return { name, consistency: { kind: 'leaderLease' }, concurrency: 50, timeoutMs: 3_000 };
+  });
+  const [reader = '', ...writers] = clients.map(({ name }) => name);
+  const faults: Fault[] = [];
+  for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyMs; beginMs += roundMs) {
+    const names = machines.map(({ name }) => name);
+    const round = { ...roundOf(random, beginMs + forceLeaderMs + 300, leader, names), writers };
+    const ofOthers = round.out.map(([, other]) => other);
+    faults.push(
+      ...forceLeader(3, leader, beginMs, forceLeaderMs),
+      // Entries queued for a paused follower would reach its log before the vote request.
+      withoutWriters(round, beginMs - 50, beginMs + forceLeaderMs + 50),
+      { kind: 'cut', atMs: round.atMs - 20, untilMs: round.untilMs, ways: routesBetween([reader], ofOthers) },
+      ...random.pick(roundKinds)(random, round),
+    );
+  }
+  return {
+    ...plan,
+    safetyMs,
+    families: ['leases'],
+    machines: machines.map((machine) => ({ ...machine, eventCostUs: 0, clockReadCostUs: 0 })),
+    faults: faults.sort((a, b) => a.atMs - b.atMs),
+    clients,
+    operations: readsAllTheTime(random, clients),
+    knobs: { ...plan.knobs, ...ordinaryReplication, ...times, ...longLog, leaderLease: true },
+    peerMode: 'tcp',
+    conditions: { latencyUsMin: 50, latencyUsMean: 200, loss: 0, duplication: 0, reordering: 0 },
+    disk: { ...plan.disk, syncUsMean: 150 },
+  };
+}
+
+function roundOf(
+  random: Prng,
+  fromMs: number,
+  leader: number,
+  names: readonly string[],
+): Omit<Round, 'writers'> {
+  const atMs = fromMs + random.integer(0, times.heartbeatIntervalMs);
+  const turn = random.integer(1, 2);
+  const others = [(leader + turn) % 3, (leader + 3 - turn) % 3] as const;
+  const out = others.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
+  const back = out.map(([from, to]): Route => [to, from]);
+  return { atMs, untilMs: atMs + isolatedMs, leader, others, names, out, back };
+}
+
+const roundKinds: readonly ((random: Prng, round: Round) => Fault[])[] = [
+  suddenIsolation,
+  lateAcknowledgements,
+  transfersLeadership,
+  followerRestarts,
+  clockFreezes,
+  slowApply,
+];
+
+function suddenIsolation(random: Prng, round: Round): Fault[] {
+  return [isolateLeader(round, round.atMs, random.chance(0.5))];
+}
+
+/** The followers' acknowledgements arrive just before their election timeouts expire. */
+function lateAcknowledgements(random: Prng, round: Round): Fault[] {
+  const { atMs, untilMs, out, back } = round;
+  const arrivesMs = atMs + random.integer(200, 350);
+  return [
+    { kind: 'clog', atMs, untilMs: arrivesMs, ways: back },
+    { kind: 'cut', atMs: atMs + times.heartbeatIntervalMs + 5, untilMs, ways: out },
+    { kind: 'cut', atMs: arrivesMs + 1, untilMs, ways: back },
+  ];
+}
+
+/** The leader shuts down gracefully, and never hears that its successor has taken over. */
+function transfersLeadership(random: Prng, round: Round): Fault[] {
+  const { atMs, untilMs, leader, back } = round;
+  return [
+    withoutWriters(round, atMs - 50, untilMs),
+    { kind: 'restart', atMs, node: leader, downMs: 10 },
+    // By then the leader knows that all logs are equal.
+    { kind: 'cut', atMs: atMs - random.integer(0, 20), untilMs, ways: back },
+  ];
+}
+
+/**
+ * The follower that last heard from the leader restarts, and gets a vote request from the other one, which
+ * has timed out.
+ */
+function followerRestarts(random: Prng, round: Round): Fault[] {
+  const { atMs, untilMs, leader, others, names } = round;
+  const [helper, candidate] = others;
+  const crashMs = atMs + random.integer(500, 900);
+  const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
+  return [
+    withoutWriters(round, atMs - 50, untilMs),
+    { kind: 'cut', atMs, untilMs, ways: bothDirections(names[leader] ?? '', names[candidate] ?? '') },
+    { kind: 'crash', atMs: crashMs, node: helper, downMs: 1, ...fates },
+    { kind: 'cut', atMs: crashMs, untilMs, ways: bothDirections(names[leader] ?? '', names[helper] ?? '') },
+  ];
+}
+
+/** The leader's monotonic clock freezes, as during a system suspend. */
+function clockFreezes(random: Prng, round: Round): Fault[] {
+  const { atMs, leader } = round;
+  return [
+    isolateLeader(round, atMs, random.chance(0.5)),
+    { kind: 'freezeClock', atMs: atMs + random.integer(-20, 20), node: leader, forMs: isolatedMs - 100 },
+  ];
+}
+
+/**
+ * The followers commit an entry that a read needs, and the leader applies it only after it has been replaced.
+ */
+function slowApply(random: Prng, round: Round): Fault[] {
+  const { atMs, leader } = round;
+  const forMs = random.integer(600, 1_200);
+  return [
+    { kind: 'stuckDisk', atMs, node: leader, forMs },
+    isolateLeader(round, atMs + random.integer(20, 100), false),
+  ];
+}
+
+function withoutWriters({ writers, names }: Round, atMs: number, untilMs: number): Fault {
+  return { kind: 'cut', atMs, untilMs, ways: routesBetween(writers, names) };
+}
+
+function isolateLeader({ untilMs, out, back }: Round, atMs: number, refuses: boolean): Fault {
+  return { kind: 'cut', atMs, untilMs, refuses, ways: [...out, ...back] };
+}
+
+/** The first client only reads; the others also write. */
+function readsAllTheTime(random: Prng, clients: readonly ClientPlan[]): PlannedOperation[] {
+  const operations = clients.flatMap((_, client) => {
+    const everyMs = client === 0 ? 15 : 60;
+    return Array.from({ length: Math.floor(safetyMs / everyMs) }, (__, i): PlannedOperation => {
+      const kind = client === 0 || random.chance(0.3) ? 'get' : 'put';
+      const atMs = i * everyMs + random.integer(0, everyMs - 1);
+      return { atMs, client, kind, key: `key/${random.integer(0, 2)}`, condition: 'any', valueBytes: 16 };
+    });
+  });
+  return operations.sort((a, b) => a.atMs - b.atMs);
+}

@@ -1,0 +1,149 @@
+// Counts the coverage points defined in coverage.ts. They are derived from node events, Raft inputs and outputs,
+// and outgoing frames, so the code under test needs no hooks.
+
+import { assertNever } from '../../base/assert.js';
+import type { Input, Output } from '../../raft/io.js';
+import type { Raft } from '../../raft/raft.js';
+import type { EventOf, NodeEvent, NodeEventKind } from '../../server/events.js';
+import type { PeerFrame } from '../../wire/peers/frames.js';
+import type { CoveragePointName } from './coverage.js';
+
+/** Maps each node event to its coverage point, or to a function if that depends on the event's fields. */
+const eventPoints: {
+  readonly [K in NodeEventKind]?: CoveragePointName | ((event: EventOf<K>) => CoveragePointName | undefined);
+} = {
+  tornTailCut: 'torn tails',
+  damageFound: 'corruption detected',
+  repairBegins: 'member rebuilt',
+  votesAgain: 'member votes again',
+  termRefused: 'term refused',
+  membersChanged: 'members changed',
+  memberChangeRefused: 'member change refused',
+  formatRaised: 'format level raised',
+  formatRaiseRefused: 'format level not raised',
+  snapshotArrived: 'snapshot arrived',
+  snapshotInstalled: 'snapshot installed',
+  stagingRemoved: ({ why }) => (why === 'unneeded' ? 'snapshot not needed' : undefined),
+  snapshotOfferUnneeded: 'snapshot not needed',
+  snapshotUnneeded: 'snapshot not needed',
+  watchFellBehind: 'watch fell behind',
+  historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
+};
+
+function pointOf(event: NodeEvent): CoveragePointName | undefined {
+  const point = eventPoints[event.kind] as
+    CoveragePointName | ((event: NodeEvent) => CoveragePointName | undefined) | undefined;
+  return typeof point === 'function' ? point(event) : point;
+}
+
+export class CoverageCounter {
+  private readonly count: (point: CoveragePointName) => void;
+  /** The last node that sent each node a snapshot. */
+  private readonly lastSender = new Map<string, string>();
+
+  constructor(count: (point: CoveragePointName) => void) {
+    this.count = count;
+  }
+
+  /** Handles a node event. `raft` is the node's Raft instance, if it has one. */
+  happened(event: NodeEvent, raft: Raft | undefined): void {
+    const point = pointOf(event);
+    if (point !== undefined) this.count(point);
+    if (event.kind === 'historyTold' && event.caughtUp > 0) this.count('watch caught up');
+    if (event.kind !== 'snapshotInstalling' || raft === undefined) return;
+    if (raft.lastIndex > raft.commitIndex) this.count('snapshot over an uncommitted tail');
+  }
+
+  /** Handles a frame sent from `from` to `to`. */
+  sent(from: string, to: string, frame: PeerFrame): void {
+    switch (frame.kind) {
+      case 'snapshotOffer':
+        this.count('snapshot offered');
+        return;
+      case 'snapshotCursor': {
+        const before = this.lastSender.get(from);
+        this.lastSender.set(from, to);
+        if (frame.revision === 0) return;
+        this.count('snapshot goes on after a break');
+        if (before !== undefined && before !== to) this.count('snapshot goes on from another sender');
+        return;
+      }
+      case 'stateHash':
+      case 'hello':
+      case 'refusal':
+      case 'proof':
+      case 'formation':
+      case 'raft':
+      case 'snapshotChunk':
+      case 'snapshotResult':
+        return;
+      default:
+        assertNever(frame);
+    }
+  }
+
+  /** Handles a Raft step. `before` has the role and commit index before it. */
+  stepped(
+    raft: Raft,
+    before: { role: Raft['role']; commitIndex: number },
+    input: Input,
+    output: Output,
+  ): void {
+    switch (input.kind) {
+      case 'timeout':
+        if (before.role === 'leader' && raft.role !== 'leader') this.count('leader steps down by itself');
+        break;
+      case 'truncatePrefix':
+        this.count('log cut');
+        break;
+      case 'transferLeadership':
+        if (before.role === 'leader') this.count('leadership handed over');
+        break;
+      case 'readIndex':
+        if (raft.role === 'leader' && raft.termAt(raft.commitIndex) !== raft.currentTerm) {
+          this.count('read waits for a commit in its own term');
+        }
+        break;
+      case 'message':
+        this.countResponses(raft, before.role, input.message.kind, output);
+        break;
+      case 'propose':
+      case 'persisted':
+      case 'unitHeldUp':
+      case 'applied':
+      case 'entriesRead':
+      case 'peerApplied':
+      case 'peerDown':
+      case 'peerUp':
+      case 'snapshotEnded':
+      case 'peerReset':
+      case 'caughtUp':
+        break;
+      default:
+        assertNever(input);
+    }
+    const stepsDown = before.role === 'leader' && raft.role !== 'leader';
+    if (stepsDown && !raft.configuration.voters.includes(raft.nodeId)) this.count('removed while it led');
+    if (output.readEntries.length > 0) this.count('entries read back from the log');
+    if (before.role !== 'leader' || raft.role !== 'leader' || raft.commitIndex === before.commitIndex) return;
+    if ((raft.termAt(before.commitIndex + 1) ?? raft.currentTerm) < raft.currentTerm) {
+      this.count('entries of earlier terms committed by a later one');
+    }
+  }
+
+  private countResponses(raft: Raft, roleBefore: Raft['role'], kind: string, output: Output): void {
+    if (kind === 'requestVoteResult' && roleBefore === 'candidate' && raft.role === 'follower') {
+      this.count('election lost');
+    }
+    if (kind !== 'requestVote' && kind !== 'preVote' && kind !== 'appendEntries') return;
+    for (const message of output.messages) {
+      if (message.kind === 'appendEntriesResult' && !message.success) this.count('append refused by log');
+      if (message.kind === 'preVoteResult' && !message.voteGranted && raft.leaderId !== undefined) {
+        this.count('pre-vote refused, leader alive');
+      }
+      const isRejection = message.kind === 'requestVoteResult' && !message.voteGranted;
+      const hasVote = raft.votedFor === undefined || raft.votedFor === message.to;
+      if (isRejection && hasVote) this.count('vote refused by log');
+    }
+  }
+}

@@ -1,0 +1,273 @@
+// Defines the coverage points of a run, with their descriptions and minimum frequencies. Passing seeds prove
+// little if the simulator stops reaching rare situations. Points are counted in coverage-counter.ts or where
+// the situation is caused, and counting one that is not listed here does not compile. This file holds no run
+// state.
+
+import type { Outcome } from '../../base/errors.js';
+import { faultRules } from '../plan/fault-rules.js';
+import type { Fault } from '../plan/faults.js';
+
+/** A minimum for points that must appear within a few dozen seeds. */
+export const frequent = 0.1;
+/** A minimum for points that may be missing from a hundred seeds by chance. */
+const common = 0.01;
+const rare = 0.002;
+
+/** With this many seeds every minimum must be met. With fewer, rare points may be missed by chance. */
+export const manySeeds = 1_000;
+
+interface CoveragePointSpec {
+  /** A description for readers who know Raft's basic terms. */
+  readonly words: string;
+  /**
+   * The minimum share of seeds that must reach it. One below 1% needs a comment with the reason. If absent,
+   * it is only counted.
+   */
+  readonly floor?: number;
+}
+
+/** Grouped by topic, in display order. */
+const coverageGroups = {
+  elections: {
+    elections: { words: 'terms that had a leader' },
+    'vote refused by log': { floor: common, words: 'a candidate lacked entries that the voter had' },
+    'pre-vote refused, leader alive': {
+      floor: frequent,
+      words: 'a node that still heard the leader rejected a pre-vote',
+    },
+    'election lost': { floor: common, words: 'a candidate was rejected and became a follower' },
+    'leader steps down by itself': { floor: frequent, words: 'the leader lost contact with a majority' },
+    'leadership handed over': { floor: common, words: 'a stopping or full leader transferred leadership' },
+  },
+  replication: {
+    committed: { words: 'entries that a majority had on disk' },
+    truncations: { floor: frequent, words: "a follower's log lost entries that the new leader never had" },
+    'append refused by log': {
+      floor: frequent,
+      words: "a follower's log was too short or conflicted with the leader's",
+    },
+    'entries of earlier terms committed by a later one': {
+      floor: frequent,
+      words: "a previous leader's entries committed with an entry of the new term",
+    },
+    'read waits for a commit in its own term': {
+      floor: frequent,
+      words: 'a new leader did not know yet what is committed',
+    },
+    // A seventh of the runs enable leader leases.
+    'read by a lease': { floor: common, words: 'a leader served a read without a heartbeat round' },
+    'entries read back from the log': {
+      floor: frequent,
+      words: 'a follower needed entries that were no longer in memory',
+    },
+  },
+  disks: {
+    'torn tails': { floor: common, words: 'a crash had left half a write at the end of the log' },
+    'damage: bitFlip': { words: 'a synced bit of the log was flipped' },
+    'damage: misdirected': { words: 'a log sector was written to the wrong location' },
+    'damage: storeOpen': { words: 'the store reported corruption when opened' },
+    'damage: storeValue': { words: 'a bit of a record in the store was flipped' },
+    'damage: otherState': { words: "a store's state hash was altered" },
+    'damage: wipe': { words: 'a disk was empty after a restart' },
+    'rolled back': { words: 'a disk was rolled back to an older copy' },
+    'corruption detected': { floor: common, words: 'a node found its log or store corrupt at startup' },
+    'member rebuilt': { floor: common, words: 'corrupt data was replaced from the other members' },
+    'member votes again': { floor: common, words: 'a rebuilt member caught up and resumed voting' },
+    'stopped by its disk': { floor: common, words: 'a disk operation failed, or the disk was full' },
+    'stopped without its identity': { floor: common, words: 'a node with a wiped disk refused to take part' },
+    // Needs a disk rollback with the same leader before and after.
+    'stopped by another log': { floor: rare, words: 'a node had lost entries that it had acknowledged' },
+    // Each scenario is used for only one or two percent of the larger clusters.
+    'stopped by another history': {
+      floor: rare,
+      words: 'a node held committed entries that the others had lost',
+    },
+    'stopped by another state': { floor: rare, words: "a node's state did not match its log" },
+    // Few seeds corrupt a value, and it must be read before it is overwritten.
+    'stopped by what it read': { floor: rare, words: 'a corrupt record was detected instead of returned' },
+  },
+  snapshots: {
+    'log cut': { floor: frequent, words: 'old log entries were compacted' },
+    'snapshot offered': {
+      floor: frequent,
+      words: 'a member needed entries that the leader had compacted',
+    },
+    'snapshot goes on after a break': {
+      floor: common,
+      words: 'an interrupted transfer resumed where it had stopped',
+    },
+    'snapshot goes on from another sender': {
+      floor: rare,
+      words: 'a transfer resumed after a leader change',
+    },
+    'snapshot arrived': { floor: frequent, words: 'a member received a complete snapshot' },
+    'snapshot installed': { floor: frequent, words: "a snapshot replaced a member's log and store" },
+    'snapshot over an uncommitted tail': {
+      floor: frequent,
+      words: 'the log that it replaced ended with entries that were not committed',
+    },
+    // The entries must arrive while the snapshot is in transit.
+    'snapshot not needed': { floor: rare, words: 'log replication overtook the snapshot' },
+  },
+  processes: {
+    starts: { words: 'node starts, including restarts' },
+    kill: { words: 'a process was killed between two events; its writes survived' },
+    power: { words: 'a machine lost power between two events, risking unsynced data' },
+    'kill midway': { words: 'a process ended just before a write, a sync or a message' },
+    'power midway': { floor: frequent, words: 'power failed just before a write, a sync or a message' },
+    'crash during start': { floor: frequent, words: 'a node had not finished recovery' },
+    'crash during install': { floor: rare, words: 'a snapshot was being installed' },
+    'crash during recovery': { floor: common, words: 'a corrupt node was being rebuilt' },
+    'crash during delivery': { words: 'its snapshot had just arrived at another node' },
+    'stopped in order': { words: 'a node shut down gracefully' },
+    'stopped by an error': { words: 'a node exited unexpectedly, which fails the seed' },
+  },
+  clients: {
+    operations: { words: 'calls of all clients' },
+    failedOperations: { words: 'calls that failed; the last rows list them by error' },
+    'write with unknown outcome': {
+      floor: frequent,
+      words: 'the client cannot know whether the write was applied',
+    },
+    'transaction done': { floor: frequent, words: 'a transaction on lists, sets or counters completed' },
+    'transaction overtaken': { floor: common, words: 'a key that it had read changed before it could write' },
+    // Sessions last a minute, so only five-minute runs outlive one.
+    'client silent beyond its session': {
+      floor: rare,
+      words: 'a client was paused until its session expired',
+    },
+    // A leader with a full disk transfers leadership before most clients notice.
+    'no space': { floor: rare, words: 'a write was rejected because the log or disk was full' },
+  },
+  // A fifth of the runs have watches.
+  watches: {
+    'watch fell behind': { floor: common, words: 'events arrived faster than the watcher read them' },
+    'watch caught up': { floor: common, words: 'a watcher replayed history and became synced' },
+    'watch resynced': {
+      floor: common,
+      words: 'its revision was compacted, so it received the current state',
+    },
+    'watch moved': { floor: common, words: 'a watch resumed on another node' },
+    'watch went on in another process': {
+      floor: common,
+      words: 'a watch resumed from its last read position',
+    },
+    'watch told of a revision in parts': { floor: common, words: 'a transaction was larger than a message' },
+    'history told to several watches': { floor: common, words: 'one history read served several watchers' },
+  },
+  // A fifth of the runs have a lease-based lock.
+  leases: {
+    'lock taken': { floor: common, words: 'a client acquired a lease-based lock' },
+    'lease lost': { floor: common, words: 'a holder failed to renew its lease, and noticed' },
+    'guard failed': { floor: common, words: 'a fenced write was rejected because its lock was lost' },
+    'late write without a guard': {
+      floor: common,
+      words: 'an unfenced write succeeded after its lock was lost',
+    },
+  },
+  // Four percent of the larger clusters run mixed versions.
+  versions: {
+    'stopped by a newer format': { floor: common, words: 'old software met data that it cannot read' },
+    'format level raised': {
+      floor: common,
+      words: 'the cluster upgraded to a format that all members support',
+    },
+    'format level not raised': {
+      floor: common,
+      words: 'an upgrade was rejected because a member lacks support',
+    },
+  },
+  // Eight percent of the larger clusters have membership changes.
+  members: {
+    'members changed': { floor: common, words: 'a configuration entry changed the membership' },
+    'node joined': { floor: common, words: 'a node joined an existing cluster' },
+    'join refused': { floor: common, words: 'the token, name or address was already in use' },
+    'join tried again': { words: 'there was no leader, or another change was in progress' },
+    'stopped as removed': { floor: common, words: 'a node learned that it had been removed' },
+    'removed while it led': { floor: common, words: 'a leader committed its own removal and stepped down' },
+    'member change refused': {
+      floor: common,
+      words: 'the change would have left the cluster unable to continue',
+    },
+  },
+  // Four percent of the runs have an attacker.
+  attackers: {
+    'stranger refused': { floor: common, words: 'an attacker without the cluster secret was rejected' },
+    'stranger dialed': {
+      floor: common,
+      words: "a node reached an attacker at an unreachable member's address",
+    },
+    'term refused': { floor: common, words: 'an implausibly high term was rejected' },
+    // An eighth of the runs have authenticated clients, most of them with a session hijacker.
+    'session denied to another': {
+      floor: common,
+      words: "a user was denied the use of another user's session",
+    },
+  },
+  'permanent faults': {
+    'core without a node': { floor: frequent, words: 'the majority had to converge without a faulty node' },
+    'node heard and deaf for ever': {
+      floor: common,
+      words: 'a node could send to its peers but not receive',
+    },
+  },
+} as const satisfies Readonly<Record<string, Readonly<Record<string, CoveragePointSpec>>>>;
+
+type Groups = typeof coverageGroups;
+export type CoveragePointName = { [G in keyof Groups]: keyof Groups[G] }[keyof Groups];
+
+type FaultCount = `fault: ${Fault['kind']}`;
+/** Includes the error code, which may come from a newer server. */
+type FailureCount = `failed with ${string}, ${Outcome}`;
+
+/** The name of anything that is counted. */
+export type CountName = CoveragePointName | FaultCount | FailureCount;
+
+export interface CoveragePoint extends CoveragePointSpec {
+  readonly name: string;
+}
+
+const groups: readonly (readonly [title: string, marks: readonly CoveragePoint[]])[] = Object.entries(
+  coverageGroups as Readonly<Record<string, Readonly<Record<string, CoveragePointSpec>>>>,
+).map(([title, marks]) => [title, Object.entries(marks).map(([name, mark]) => ({ name, ...mark }))]);
+
+/** The coverage points that have a minimum. */
+export const coveragePoints = groups
+  .flatMap(([, marks]) => marks)
+  .filter((mark): mark is Required<CoveragePoint> => mark.floor !== undefined);
+
+const outcomeDescriptions: Readonly<Record<Outcome, string>> = {
+  none: 'it had no effect',
+  unknown: 'it may have taken effect',
+  applied: 'it took effect',
+};
+
+/** Groups the counted names in display order, each with its description. Empty groups are omitted. */
+export function groupCounts(
+  counted: ReadonlySet<string>,
+): { readonly title: string; readonly marks: readonly CoveragePoint[] }[] {
+  const faults = Object.entries(faultRules).map(([kind, { words }]) => ({ name: `fault: ${kind}`, words }));
+  const failures = [...counted].sort().flatMap((name) => {
+    const [, outcome = ''] = /^failed with \w+, (\w+)$/.exec(name) ?? [];
+    return Object.hasOwn(outcomeDescriptions, outcome)
+      ? [{ name, words: outcomeDescriptions[outcome as Outcome] }]
+      : [];
+  });
+  return [...groups, ['faults', faults] as const, ['errors that clients got', failures] as const]
+    .map(([title, marks]) => ({ title, marks: marks.filter(({ name }) => counted.has(name)) }))
+    .filter(({ marks }) => marks.length > 0);
+}
+
+/**
+ * Returns the points that too few seeds reached. `seedsWith` gives the number of seeds that reached a point.
+ */
+export function missedCoverage(
+  seeds: number,
+  seedsWith: (mark: string) => number,
+  floorMin = 0,
+): { readonly name: string; readonly seedsMin: number }[] {
+  return coveragePoints
+    .filter(({ floor }) => floor >= floorMin)
+    .map(({ name, floor }) => ({ name, seedsMin: Math.ceil(floor * seeds) }))
+    .filter(({ name, seedsMin }) => seedsWith(name) < seedsMin);
+}

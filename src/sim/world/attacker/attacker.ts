@@ -1,0 +1,134 @@
+// A simulated attacker that can reach every node's address. It impersonates nodes, both by dialing their
+// peers and by accepting connections for a node that is unreachable. It sees only the messages sent to it.
+
+import type { LinkId, Network, NetworkHandler } from '../../../base/env.js';
+import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
+import type { PeerFrame } from '../../../wire/peers/frames.js';
+import { streamOf } from '../hash-rng.js';
+import { VirtualProcess } from '../machine/process.js';
+import type { VirtualNetwork } from '../network/network.js';
+import { forge, reflect, type ForgedIdentity, type Forgery } from './forgeries.js';
+
+/** The attacker's host name, which no machine or client uses. */
+export const attackerName = 'stranger';
+const ownAddress = `${attackerName}.sim:1`;
+/** Machines count from 1, clients from 100. */
+const ordinal = 99;
+/** How long the attacker keeps a link open. */
+const lingerMs = 700;
+
+interface Conversation {
+  readonly disguise: ForgedIdentity;
+  readonly says: Forgery;
+  /** Whether it has already replayed the node's proof. */
+  hasReflected: boolean;
+}
+
+export class Attacker {
+  private readonly world: VirtualNetwork;
+  private readonly process: VirtualProcess;
+  private readonly network: Network;
+  private readonly visits = new Map<string, Conversation>();
+  private readonly conversations = new Map<LinkId, Conversation | undefined>();
+  /** By the name of the impersonated node. */
+  private readonly impersonations = new Map<string, { readonly address: string; readonly says: Forgery }>();
+  private count = 0;
+
+  constructor(world: VirtualNetwork, seed: number) {
+    this.world = world;
+    const clock = { clockRate: 1, clockStartMs: 0, wallOffsetMs: 0, eventCostUs: 0, clockReadCostUs: 0 };
+    const own = { name: attackerName, ordinal, seed: seed ^ streamOf(attackerName) };
+    this.process = new VirtualProcess(world.scheduler, { ...own, ...clock });
+    const handler = this.createHandler();
+    this.network = world.attachNode(
+      this.process,
+      ownAddress,
+      () => handler,
+      () => undefined,
+    );
+  }
+
+  /** Connects to node `to` at `address`, impersonating `from`. */
+  visit(from: string, to: string, address: string, says: Forgery): void {
+    const visit = `visit ${++this.count}`;
+    this.visits.set(visit, { disguise: this.identityOf(from, to), says, hasReflected: false });
+    this.network.dial(visit, address);
+  }
+
+  /** Starts accepting connections at the address whenever node `name` is unreachable. */
+  impersonate(name: string, address: string, says: Forgery): void {
+    this.impersonations.set(name, { address, says });
+    this.world.impersonate(address, ownAddress);
+  }
+
+  stopImpersonating(name: string): void {
+    const impersonation = this.impersonations.get(name);
+    if (impersonation !== undefined) this.world.impersonate(impersonation.address, undefined);
+    this.impersonations.delete(name);
+  }
+
+  /** Stops all impersonation and closes all links. */
+  leave(): void {
+    for (const name of [...this.impersonations.keys()]) this.stopImpersonating(name);
+    for (const link of [...this.conversations.keys()]) this.close(link);
+  }
+
+  private createHandler(): NetworkHandler {
+    return {
+      onPeerDialed: (link, visit) => {
+        const conversation = this.visits.get(visit);
+        this.endVisit(visit);
+        if (conversation === undefined) return;
+        this.begin(link, conversation);
+        this.send(link, forge(conversation.says, conversation.disguise));
+      },
+      onPeerUnreachable: (visit) => this.endVisit(visit),
+      onPeerAccepted: (link) => this.begin(link, undefined),
+      onClientAccepted: (link) => this.network.close(link, ''),
+      onClientDrained: () => undefined,
+      onMessage: (link, message) => this.receive(link, decodePeerFrames(message)),
+      onClosed: (link) => void this.conversations.delete(link),
+    };
+  }
+
+  private begin(link: LinkId, conversation: Conversation | undefined): void {
+    this.conversations.set(link, conversation);
+    this.process.timers.set(lingerMs, () => this.close(link));
+  }
+
+  private receive(link: LinkId, frames: readonly PeerFrame[]): void {
+    const conversation = this.conversations.get(link) ?? this.respond(link, frames);
+    if (conversation?.says !== 'reflectedProof' || conversation.hasReflected) return;
+    const reflected = reflect(frames, conversation.disguise);
+    conversation.hasReflected = reflected.length > 0;
+    this.send(link, reflected);
+  }
+
+  /** Responds to a node that dialed an impersonated address. Its hello names the intended peer. */
+  private respond(link: LinkId, frames: readonly PeerFrame[]): Conversation | undefined {
+    const hello = frames.find((frame) => frame.kind === 'hello');
+    const says = this.impersonations.get(hello?.to ?? '')?.says;
+    if (hello === undefined || says === undefined) return undefined;
+    const conversation = { disguise: this.identityOf(hello.to, hello.nodeId), says, hasReflected: false };
+    this.conversations.set(link, conversation);
+    this.send(link, forge(says, conversation.disguise));
+    return conversation;
+  }
+
+  private identityOf(from: string, to: string): ForgedIdentity {
+    return { from, to, term: 1_000 + this.count, turn: this.count++ };
+  }
+
+  private send(link: LinkId, messages: readonly (readonly PeerFrame[])[]): void {
+    for (const frames of messages) this.network.send(link, encodePeerFrames(frames));
+  }
+
+  private endVisit(visit: string): void {
+    this.visits.delete(visit);
+    this.network.stopDialing(visit);
+  }
+
+  private close(link: LinkId): void {
+    if (this.conversations.delete(link)) this.network.close(link, '');
+  }
+}

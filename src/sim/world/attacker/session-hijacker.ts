@@ -1,0 +1,118 @@
+// A simulated session hijacker. It is authenticated as another user, intercepts a client's write, and misuses
+// that session: it replays the write, sends its own, and acknowledges responses that the owner still awaits.
+// If the write names a session slot, it tries both the slot and the session id.
+
+import type { LinkId } from '../../../base/env.js';
+import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';
+import { isBySlot, type ClientCommand, type IdSessionHeader } from '../../../kv/commands.js';
+import { decodeServerFrames } from '../../../wire/clients/response-codec.js';
+import type { ServerFrame } from '../../../wire/clients/responses.js';
+import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/request-codec.js';
+import { decodeClientCommand, encodeCommand } from '../../../wire/commands/command-codec.js';
+import { ownVersions } from '../../../wire/versions.js';
+import { clientProcess } from '../client.js';
+import { virtualCluster, type VirtualNetwork } from '../network/network.js';
+import type { VirtualProcess } from '../machine/process.js';
+
+/** The hijacker's host and user name, which no machine or client uses. */
+const hijackerName = 'thief';
+/** Machines count from 1, clients from 100. */
+const ordinal = 98;
+/** How long it waits for responses. */
+const lingerMs = 2_000;
+
+interface Visit {
+  readonly client: string;
+  readonly message: Uint8Array;
+}
+
+export class SessionHijacker {
+  private readonly process: VirtualProcess;
+  private readonly network: ClientNetwork;
+  private readonly onResponse: (client: string, respond: ServerFrame) => void;
+  /** The clients whose next write it will intercept, each with the address to send the misuse to. */
+  private readonly wanted = new Map<string, () => string>();
+  /** For each client, the session header of its last write that used the session id. */
+  private readonly idStamps = new Map<string, IdSessionHeader>();
+  private readonly visits = new Map<LinkId, Visit>();
+
+  /** `onResponse` receives each response, with the name of the client whose session was used. */
+  constructor(
+    world: VirtualNetwork,
+    seed: number,
+    onResponse: (client: string, respond: ServerFrame) => void,
+  ) {
+    const handler: ClientNetworkHandler = {
+      onOpen: (link) => this.arrive(link),
+      onMessage: (link, message) => this.receive(link, message),
+      onClosed: (link) => void this.visits.delete(link),
+    };
+    const { scheduler } = world;
+    const { process, env } = clientProcess(scheduler, world, seed, hijackerName, ordinal, () => handler);
+    this.process = process;
+    this.network = env.network;
+    this.onResponse = onResponse;
+    world.identities.set(hijackerName, { cluster: virtualCluster, kind: 'user', name: hijackerName });
+    world.clientTap = (client, message) => this.intercept(client, message);
+  }
+
+  /** Misuses the session of the client's next write, at the address that `addressOf` returns then. */
+  hijack(client: string, addressOf: () => string): void {
+    this.wanted.set(client, addressOf);
+  }
+
+  private intercept(client: string, message: Uint8Array): void {
+    for (const frame of decodeClientFrames(message)) {
+      if (frame.kind !== 'write') continue;
+      const command = decodeClientCommand(frame.command);
+      const { session } = command;
+      if (!isBySlot(session)) this.idStamps.set(client, session);
+      const addressOf = this.wanted.get(client);
+      // Skip the first write: it opens the session, which belongs to the first user to send it.
+      if (addressOf === undefined || session.sequence === 1) continue;
+      this.wanted.delete(client);
+      const message = misuse(command, isBySlot(session) ? this.idStamps.get(client) : undefined);
+      this.visits.set(this.network.open(addressOf()), { client, message });
+    }
+  }
+
+  private arrive(link: LinkId): void {
+    const visit = this.visits.get(link);
+    if (visit !== undefined) this.network.send(link, visit.message);
+    this.process.timers.set(lingerMs, () => {
+      if (this.visits.delete(link)) this.network.close(link, '');
+    });
+  }
+
+  private receive(link: LinkId, message: Uint8Array): void {
+    const visit = this.visits.get(link);
+    if (visit === undefined) return;
+    for (const frame of decodeServerFrames(message))
+      if ('requestId' in frame) this.onResponse(visit.client, frame);
+  }
+}
+
+/** Encodes the hijacker's whole message. `byId` is a second session header for the same client. */
+function misuse(heard: ClientCommand, byId: IdSessionHeader | undefined): Uint8Array {
+  const commands = misusesOf(heard);
+  if (byId !== undefined) {
+    const { sequence, acknowledgedThrough } = heard.session;
+    commands.push(...misusesOf({ ...heard, session: { ...byId, sequence, acknowledgedThrough } }));
+  }
+  const writes = commands.map((command, i) => {
+    return { kind: 'write', requestId: i + 1, timeoutMs: lingerMs, command: encodeCommand(command) } as const;
+  });
+  return encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }, ...writes]);
+}
+
+function misusesOf(heard: ClientCommand): ClientCommand[] {
+  const { session } = heard;
+  const value = Buffer.from(hijackerName);
+  const own: ClientCommand = { ...heard, operation: { kind: 'put', key: hijackerName, value } };
+  const far = session.sequence + 100;
+  return [
+    heard,
+    { ...own, session: { ...session, sequence: session.sequence + 1 } },
+    { ...own, session: { ...session, sequence: far, acknowledgedThrough: far - 1 } },
+  ];
+}

@@ -1,0 +1,211 @@
+// The directory tree of the virtual disk. Creating, renaming and removing become durable only when the
+// directory is synced; until then a power loss keeps a prefix or any subset of those changes. A rename within
+// one directory is atomic. Paths are relative and use `/`; the root is ''.
+
+import { assertNever } from '../../../base/assert.js';
+import { KvorumError } from '../../../base/errors.js';
+import type { HashRng } from '../hash-rng.js';
+import { defaultSectorRules, type SectorRules, VirtualFile } from './file.js';
+
+/** A file or a directory. */
+type Node = VirtualFile | Directory;
+
+interface Change {
+  readonly set: readonly (readonly [name: string, node: Node])[];
+  readonly remove: readonly string[];
+}
+
+/** Which unsynced directory changes survive a power loss. */
+export type EntryFate = 'none' | 'prefix' | 'subset' | 'all';
+
+class Directory {
+  readonly current = new Map<string, Node>();
+  readonly durable = new Map<string, Node>();
+  /** Changes in `current` that are not in `durable`, oldest first. */
+  private pending: Change[] = [];
+  /** The number of changes that have left `pending` since the directory was created. */
+  private settled = 0;
+
+  change(change: Change): void {
+    apply(change, this.current);
+    this.pending.push(change);
+  }
+
+  mark(): number {
+    return this.settled + this.pending.length;
+  }
+
+  syncUpTo(mark: number): void {
+    const covered = this.pending.splice(0, Math.max(0, mark - this.settled));
+    this.settled += covered.length;
+    for (const change of covered) apply(change, this.durable);
+  }
+
+  copy(): Directory {
+    const copy = new Directory();
+    for (const [name, node] of this.current) {
+      const nodeCopy = node.copy();
+      copy.current.set(name, nodeCopy);
+      copy.durable.set(name, nodeCopy);
+    }
+    return copy;
+  }
+
+  losePower(fate: EntryFate, rng: HashRng): void {
+    for (const change of this.surviving(fate, rng)) apply(change, this.durable);
+    this.settled += this.pending.length;
+    this.pending = [];
+    this.current.clear();
+    for (const [name, node] of this.durable) this.current.set(name, node);
+  }
+
+  private surviving(fate: EntryFate, rng: HashRng): readonly Change[] {
+    const { pending } = this;
+    switch (fate) {
+      case 'all':
+        return pending;
+      case 'none':
+        return [];
+      case 'prefix':
+        return pending.slice(0, rng.integer(0, pending.length));
+      case 'subset':
+        return pending.filter(() => rng.chance(0.5));
+      default:
+        return assertNever(fate);
+    }
+  }
+}
+
+export class VirtualDirectories {
+  private readonly root: Directory;
+  private readonly sectors: SectorRules;
+  private nextOrdinal = 1;
+
+  constructor(sectors: SectorRules = defaultSectorRules, root = new Directory()) {
+    this.sectors = sectors;
+    this.root = root;
+  }
+
+  /** A copy of what programs see now, all of it durable. */
+  copy(): VirtualDirectories {
+    const copy = new VirtualDirectories(this.sectors, this.root.copy());
+    copy.nextOrdinal = this.nextOrdinal;
+    return copy;
+  }
+
+  /** The file at `path`; `undefined` if it is missing or a directory. */
+  file(path: string): VirtualFile | undefined {
+    const node = this.node(path);
+    return node instanceof VirtualFile ? node : undefined;
+  }
+
+  exists(path: string): boolean {
+    return this.node(path) !== undefined;
+  }
+
+  list(directory: string): string[] {
+    const dir = this.node(directory);
+    return dir instanceof Directory ? [...dir.current.keys()].sort() : [];
+  }
+
+  create(path: string): VirtualFile {
+    if (this.exists(path)) throw diskError('EEXIST', 'create', path);
+    const { folder: dir, name } = this.parent(path);
+    const file = new VirtualFile(this.nextOrdinal++, this.sectors);
+    dir.change({ set: [[name, file]], remove: [] });
+    return file;
+  }
+
+  makeDirectory(path: string): void {
+    if (this.node(path) instanceof Directory) return;
+    if (this.exists(path)) throw diskError('EEXIST', 'mkdir', path);
+    const { folder: dir, name } = this.parent(path);
+    dir.change({ set: [[name, new Directory()]], remove: [] });
+  }
+
+  rename(from: string, to: string): void {
+    const node = this.node(from);
+    if (node === undefined) throw diskError('ENOENT', 'rename', from);
+    const source = this.parent(from);
+    const target = this.parent(to);
+    if (source.folder === target.folder) {
+      source.folder.change({ set: [[target.name, node]], remove: [source.name] });
+      return;
+    }
+    target.folder.change({ set: [[target.name, node]], remove: [] });
+    source.folder.change({ set: [], remove: [source.name] });
+  }
+
+  remove(path: string): void {
+    if (!this.exists(path)) throw diskError('ENOENT', 'unlink', path);
+    const { folder: dir, name } = this.parent(path);
+    dir.change({ set: [], remove: [name] });
+  }
+
+  /** A mark for `syncUpTo` that covers all changes to the directory so far. */
+  mark(directory: string): number {
+    return this.dir(directory).mark();
+  }
+
+  /** Makes the directory's changes before `mark` durable. */
+  syncUpTo(directory: string, mark: number): void {
+    this.dir(directory).syncUpTo(mark);
+  }
+
+  losePower(fate: EntryFate, rng: HashRng): void {
+    const visit = (dir: Directory): void => {
+      dir.losePower(fate, rng);
+      for (const node of dir.current.values()) if (node instanceof Directory) visit(node);
+    };
+    visit(this.root);
+  }
+
+  /** Every file that has a current or durable directory entry. */
+  files(): VirtualFile[] {
+    const found = new Set<VirtualFile>();
+    const visit = (dir: Directory): void => {
+      for (const node of [...dir.current.values(), ...dir.durable.values()]) {
+        if (node instanceof Directory) visit(node);
+        else found.add(node);
+      }
+    };
+    visit(this.root);
+    return [...found].sort((a, b) => a.ordinal - b.ordinal);
+  }
+
+  private node(path: string): Node | undefined {
+    let node: Node | undefined = this.root;
+    for (const name of segments(path)) {
+      if (!(node instanceof Directory)) return undefined;
+      node = node.current.get(name);
+    }
+    return node;
+  }
+
+  private dir(path: string): Directory {
+    const node = this.node(path);
+    if (!(node instanceof Directory)) throw diskError('ENOENT', 'open directory', path);
+    return node;
+  }
+
+  private parent(path: string): { folder: Directory; name: string } {
+    const names = segments(path);
+    const name = names.pop();
+    if (name === undefined) throw diskError('EINVAL', 'use as a file', path);
+    return { folder: this.dir(names.join('/')), name };
+  }
+}
+
+/** The error of a failed file operation, as the real disk gives it. */
+export function diskError(errno: string, action: string, path: string): KvorumError {
+  return new KvorumError('DISK', `cannot ${action} ${path}: ${errno}`, { details: { errno, path } });
+}
+
+function segments(path: string): string[] {
+  return path.split('/').filter((name) => name !== '' && name !== '.');
+}
+
+function apply(change: Change, names: Map<string, Node>): void {
+  for (const name of change.remove) names.delete(name);
+  for (const [name, node] of change.set) names.set(name, node);
+}

@@ -1,0 +1,53 @@
+// The expected reasons for a node to exit by itself: an injected disk fault, no longer being part of the
+// cluster, or software that is too old. Any other exit is a bug.
+
+import { KvorumError, type ErrorCode } from '../../../base/errors.js';
+import type { Diverged } from '../../../server/replica/divergence.js';
+
+export type ExitReason =
+  | 'by a newer format'
+  | 'without its identity'
+  | 'as removed'
+  | 'by what it read'
+  | `by another ${Diverged}`
+  | 'by its disk';
+
+/** The injected faults that have affected the node. */
+export interface ExitContext {
+  /** The cluster has data in a format that its software cannot read. */
+  readonly isTooOld: boolean;
+  readonly isWiped: boolean;
+  readonly isRemoved: boolean;
+  /** A record in its store was corrupted. */
+  readonly isRotten: boolean;
+  /** Its data may conflict with its peers' data. */
+  readonly mayDiverge: boolean;
+  /** It was asked to shut down gracefully. */
+  readonly isStopping: boolean;
+}
+
+/** By error code. An exit with any other code is unexpected. */
+const exitReasons: {
+  readonly [Code in ErrorCode]?: (context: ExitContext, error: KvorumError) => ExitReason | undefined;
+} = {
+  // The node and its disk are fine; it stays down until it gets newer software.
+  FORMAT: ({ isTooOld }) => (isTooOld ? 'by a newer format' : undefined),
+  IDENTITY: ({ isWiped, isRemoved }) => {
+    if (isWiped) return 'without its identity';
+    return isRemoved ? 'as removed' : undefined;
+  },
+  CORRUPT: ({ isRotten }) => (isRotten ? 'by what it read' : undefined),
+  DIVERGED: ({ mayDiverge }, { details }) =>
+    mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined,
+  // Injected faults cause only these two. Any other disk error means that the node misused the disk.
+  DISK: (_about, { details: { errno } }) =>
+    errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined,
+  // A node may report this if it shuts down while its log waits for space. Those entries were never
+  // acknowledged.
+  NO_SPACE: ({ isStopping }) => (isStopping ? 'by its disk' : undefined),
+};
+
+/** Classifies an exit. Returns `undefined` if it was unexpected. */
+export function exitReasonOf(error: Error, context: ExitContext): ExitReason | undefined {
+  return KvorumError.is(error) ? exitReasons[error.code]?.(context, error) : undefined;
+}

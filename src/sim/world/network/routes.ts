@@ -1,0 +1,64 @@
+// The directed routes between hosts, and the faults currently active on each. A connection looks up its two
+// routes once and reads their state for every message; faults modify that state.
+
+/** The current latency and loss parameters. Faults change them during a run. */
+export interface Conditions {
+  /** Latency in microseconds: a minimum, plus an exponentially distributed part with this mean. */
+  latencyUsMin: number;
+  latencyUsMean: number;
+  /** Probabilities per message, 0 to 1. `duplication` and `reordering` have no effect in mode `tcp`. */
+  loss: number;
+  duplication: number;
+  /** The share of messages that take up to ten times as long, and so are overtaken. */
+  reordering: number;
+}
+
+/** The state of one directed route. */
+export interface RouteState {
+  readonly from: string;
+  readonly to: string;
+  /** The number of active cuts. Nothing passes while it is above 0. */
+  cuts: number;
+  /** The number of active clogs. They hold messages without breaking connections. */
+  clogs: number;
+  /** Infinite unless the route is throttled. */
+  bytesPerSecond: number;
+  /** The bytes that a connection may have in flight before `send` fails. */
+  bufferBytesMax: number;
+  /** A throttled route is busy until this virtual time. */
+  busyUntilUs: number;
+  /** The bit to flip in the term of the next Raft message. */
+  wrongTermBit: number | undefined;
+  /** Overrides the global conditions. */
+  conditions: Readonly<Conditions> | undefined;
+}
+
+/** The default for the bytes that a connection may have in flight before `send` fails. */
+const bufferBytesMax = 16 * 1024 * 1024;
+
+export class Routes {
+  private readonly states = new Map<string, RouteState>();
+
+  /** Returns the route's shared state, creating it on first use. */
+  of(from: string, to: string): RouteState {
+    const name = `${from}>${to}`;
+    let state = this.states.get(name);
+    if (state === undefined) {
+      const open = { cuts: 0, clogs: 0, bytesPerSecond: Infinity, busyUntilUs: 0 };
+      state = { from, to, bufferBytesMax, ...open, wrongTermBit: undefined, conditions: undefined };
+      this.states.set(name, state);
+    }
+    return state;
+  }
+
+  /** Throttles a route, or removes the throttle if `to` is `undefined`. */
+  throttle(route: RouteState, to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
+    route.bytesPerSecond = to?.bytesPerSecond ?? Infinity;
+    route.bufferBytesMax = to?.bufferBytesMax ?? bufferBytesMax;
+    route.busyUntilUs = 0;
+  }
+
+  clearConditionOverrides(): void {
+    for (const route of this.states.values()) route.conditions = undefined;
+  }
+}

@@ -1,0 +1,80 @@
+// A reusable LevelDB write batch. LevelDB copies each record into native memory that V8 does not track and
+// `level` frees only in a full garbage collection, so fresh batches accumulate hundreds of megabytes.
+//
+// One chained batch is therefore refilled through abstract-level's implementer methods; the public ones close
+// it after one write. `batch(array)` frees its memory but takes 6 µs per operation, twenty times as long
+// (Node 20).
+
+import type { Level } from 'level';
+import { assertNever } from '../../base/assert.js';
+import { writeByteString, type ByteString } from '../../base/bytes.js';
+import type { StoreOperation } from '../../kv/store.js';
+
+export type Database = Level<Buffer, Uint8Array>;
+
+/** These methods validate nothing, not even that the database is open. */
+interface Chained {
+  _put(key: Uint8Array, value: Uint8Array): void;
+  _del(key: Uint8Array): void;
+  _clear(): void;
+  _write(options: { readonly sync: boolean }): Promise<void>;
+}
+
+/** A reusable key buffer for each common length. */
+const keyBuffers = Array.from({ length: 128 }, (_, length) => Buffer.allocUnsafe(length));
+
+export class Batch {
+  /** The total size of the keys and values in the batch. */
+  bytes = 0;
+  private readonly database: Database;
+  private readonly unchecked: Chained;
+
+  constructor(database: Database) {
+    this.database = database;
+    this.unchecked = database.batch() as unknown as Chained;
+  }
+
+  /** Must not be called during a write. */
+  add(operation: StoreOperation): void {
+    const key = borrowKey(operation.key);
+    this.bytes += key.length;
+    switch (operation.type) {
+      case 'put':
+        this.chained._put(key, operation.value);
+        this.bytes += operation.value.length;
+        return;
+      case 'delete':
+        this.chained._del(key);
+        return;
+      default:
+        assertNever(operation);
+    }
+  }
+
+  /**
+   * Writes the batch atomically and durably, then clears it. Closing the database waits for a write in
+   * progress.
+   */
+  async write(): Promise<void> {
+    if (this.bytes > 0) await this.chained._write({ sync: true });
+    if (this.database.status === 'open') this.clear();
+  }
+
+  /** Must not be called during a write. */
+  clear(): void {
+    this.chained._clear();
+    this.bytes = 0;
+  }
+
+  private get chained(): Chained {
+    if (this.database.status !== 'open') throw new Error('it is closed');
+    return this.unchecked;
+  }
+}
+
+/** A key's bytes in a shared buffer. The callee must not keep it after returning. */
+export function borrowKey(key: ByteString): Buffer {
+  const buffer = keyBuffers[key.length] ?? Buffer.allocUnsafe(key.length);
+  writeByteString(buffer, 0, key);
+  return buffer;
+}

@@ -1,0 +1,125 @@
+// Checks a LevelDB directory before it is opened, for corruption that LevelDB ignores. LevelDB skips log
+// records with a bad checksum and applies later ones, which yields a state that never existed. Without
+// CURRENT it starts a new database over the existing files. It does not verify tables on reads.
+//
+// The normal effects of a crash are never reported as corruption. At most one batch is unsynced at a time, so
+// only the last batch of the log may be torn.
+
+import { existsSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readRecords } from './log-records.js';
+import { readManifest, type Manifest } from './manifest.js';
+import { checkBlocks, type TableCheckOptions } from './tables.js';
+
+/** Tables checked concurrently, to overlap reads with checking. LevelDB itself opens more files than this. */
+const tablesAtOnce = 4;
+/** A batch header holds the sequence number of the first operation and the operation count. */
+const batchHeaderBytes = 12;
+
+/**
+ * Bytes of history tables whose data blocks are verified before a store opens. History is most of a store, so
+ * this bounds the time of a start. The scrub verifies the rest; until then a version is protected by its own
+ * check (kv/records/version-record.ts).
+ */
+export const historyCheckBytesMax = 64 * 1024 * 1024;
+
+/**
+ * Describes the first corruption in the database, or returns `undefined`. Data blocks are verified in the
+ * newest tables, up to `dataBytesMax`; all other blocks are verified in every table.
+ */
+export async function findStoreCorruption(
+  directory: string,
+  dataBytesMax = Infinity,
+): Promise<string | undefined> {
+  const names = await namesIn(directory);
+  if (!names.some((name) => /^(CURRENT|\d+\.(log|ldb|sst))$/.test(name))) return undefined;
+  const manifest = await readManifest(directory);
+  if (typeof manifest === 'string') return manifest;
+  const problem = await checkTables(directory, manifest, dataBytesMax);
+  return problem ?? (await checkLogs(directory, manifest));
+}
+
+/** Describes the first corrupt table. */
+async function checkTables(
+  directory: string,
+  manifest: Manifest,
+  dataBytesMax: number,
+): Promise<string | undefined> {
+  const tables = [...manifest.tables].sort(([a], [b]) => b - a);
+  let bytesLeft = dataBytesMax;
+  for (let first = 0; first < tables.length; first += tablesAtOnce) {
+    const checks = tables.slice(first, first + tablesAtOnce).map(([table, bytes]) => {
+      bytesLeft -= bytes;
+      return checkTable(directory, table, bytes, { skipsData: bytesLeft < 0 });
+    });
+    // Wait for all checks, so that none still holds a descriptor if the caller retries after EMFILE.
+    for (const result of await Promise.allSettled(checks)) {
+      if (result.status === 'rejected') throw result.reason;
+      if (result.value !== undefined) return result.value;
+    }
+  }
+  return undefined;
+}
+
+/** Describes what is corrupt in a table that the manifest lists with this number and size. */
+export async function checkTable(
+  directory: string,
+  table: number,
+  bytes: number,
+  options: TableCheckOptions,
+): Promise<string | undefined> {
+  const base = String(table).padStart(6, '0');
+  const name = existsSync(join(directory, `${base}.sst`)) ? `${base}.sst` : `${base}.ldb`;
+  try {
+    const { size } = await stat(join(directory, name));
+    if (size !== bytes) return `its file ${name} has ${size} bytes, but should have ${bytes}`;
+    const problem = await checkBlocks(join(directory, name), bytes, options);
+    return problem === undefined ? undefined : `its file ${name} is damaged: ${problem}`;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return `its file ${name} is missing`;
+    throw error;
+  }
+}
+
+/** Describes a corrupt or missing batch in LevelDB's logs, other than a torn last one. */
+export async function checkLogs(
+  directory: string,
+  { firstLog, lastSequence }: Manifest,
+): Promise<string | undefined> {
+  const logs = (await namesIn(directory))
+    .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
+    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
+  /** The expected sequence number of the next operation. */
+  let next: number | undefined;
+  let corruption: string | undefined;
+  for (const name of logs) {
+    for await (const record of readRecords(join(directory, name))) {
+      if (record.kind === 'bad') {
+        corruption ??= `its file ${name} is damaged at offset ${record.offset}`;
+        if (record.isBitRot === true) return corruption;
+        continue;
+      }
+      const location = `the batch at offset ${record.offset} of ${name}`;
+      // A later batch starts only after the bad one was synced, so this is not a torn write.
+      if (corruption !== undefined) return `${corruption}, and ${location} comes after it`;
+      if (record.bytes.length < batchHeaderBytes) return `${location} has ${record.bytes.length} bytes`;
+      const sequence = Number(record.bytes.readBigUInt64LE(0));
+      if (next === undefined ? sequence > lastSequence + 1 : sequence !== next) {
+        return `${location} starts at sequence number ${sequence}, expected ${next ?? lastSequence + 1}`;
+      }
+      next = sequence + record.bytes.readUInt32LE(8);
+    }
+  }
+  return undefined;
+}
+
+async function namesIn(directory: string): Promise<string[]> {
+  try {
+    return await readdir(directory);
+  } catch (error) {
+    // The store does not exist yet.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw error;
+  }
+}

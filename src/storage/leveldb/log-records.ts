@@ -1,0 +1,111 @@
+// Reads the record format that LevelDB's logs and manifests share, and distinguishes a torn write from bit
+// rot. Source: LevelDB's doc/log_format.md.
+
+import { open } from 'node:fs/promises';
+import { crc32c, unmask } from './bytes.js';
+
+const blockBytes = 32_768;
+const headerBytes = 7;
+/** Blocks read and checked in one go: about a millisecond. */
+const blocksPerRead = 8;
+
+type LogRecord =
+  | { readonly kind: 'whole'; readonly offset: number; readonly bytes: Buffer }
+  /** `isBitRot` means that the record was once written completely, so a crash does not explain it. */
+  | { readonly kind: 'bad'; readonly offset: number; readonly isBitRot?: boolean };
+
+const fragmentKinds = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const;
+
+/** Yields the records of a file in order, and the offset of each unreadable one. */
+export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
+  const file = await open(path, 'r');
+  try {
+    const assembler = new RecordAssembler();
+    const buffer = Buffer.allocUnsafe(blocksPerRead * blockBytes);
+    for (let from = 0; ;) {
+      const { bytesRead } = await file.read(buffer, 0, buffer.length, from);
+      for (let block = 0; block < bytesRead; block += blockBytes) {
+        const bytes = buffer.subarray(block, Math.min(block + blockBytes, bytesRead));
+        yield* assembler.takeBlock(bytes, from + block);
+      }
+      from += bytesRead;
+      if (bytesRead < buffer.length) break;
+    }
+    const unfinished = assembler.end();
+    if (unfinished !== undefined) yield unfinished;
+  } finally {
+    await file.close();
+  }
+}
+
+/** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
+function hasChecksum(block: Buffer, at: number, length: number): boolean {
+  const end = at + headerBytes + length;
+  return end <= block.length && unmask(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
+}
+
+/**
+ * Detects bit rot, which matters because LevelDB drops the rest of the block after a bad fragment. A fragment
+ * followed by another record had been synced, and one that is valid except for one bit of its length was
+ * written completely.
+ */
+function isBitRot(block: Buffer, at: number, length: number): boolean {
+  const next = at + headerBytes + length;
+  if (next + headerBytes <= block.length && hasChecksum(block, next, block.readUInt16LE(next + 4)))
+    return true;
+  for (let bit = 0; bit < 16; bit++) if (hasChecksum(block, at, length ^ (1 << bit))) return true;
+  return false;
+}
+
+/** Reassembles records from their fragments. No fragment crosses a block boundary. */
+class RecordAssembler {
+  private fragments: Buffer[] = [];
+  /** The offset of the record being assembled. */
+  private begun: number | undefined;
+
+  *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
+    for (let at = 0; at + headerBytes <= block.length;) {
+      const length = block.readUInt16LE(at + 4);
+      const kind = block[at + 6] ?? 0;
+      const offset = blockOffset + at;
+      const end = at + headerBytes + length;
+      // Space that was allocated and never written.
+      if (kind === fragmentKinds.zero && length === 0) return;
+      if (!hasChecksum(block, at, length)) {
+        // The length cannot be trusted, so skip to the next block, as LevelDB does.
+        this.reset();
+        yield { kind: 'bad', offset, isBitRot: isBitRot(block, at, length) };
+        return;
+      }
+      // Copy the fragment, because the buffer is reused for later blocks.
+      yield* this.takeFragment(kind, offset, Buffer.from(block.subarray(at + headerBytes, end)));
+      at = end;
+    }
+  }
+
+  /** Returns a bad record if the file ends before the last fragment. */
+  end(): LogRecord | undefined {
+    return this.begun === undefined ? undefined : { kind: 'bad', offset: this.begun };
+  }
+
+  private *takeFragment(kind: number, offset: number, fragment: Buffer): Generator<LogRecord> {
+    const isFirst = kind === fragmentKinds.full || kind === fragmentKinds.first;
+    if (isFirst ? this.begun !== undefined : this.begun === undefined) {
+      yield { kind: 'bad', offset: this.begun ?? offset };
+      if (!isFirst) return;
+      this.reset();
+    }
+    this.begun ??= offset;
+    this.fragments.push(fragment);
+    if (kind !== fragmentKinds.full && kind !== fragmentKinds.last) return;
+    const bytes = Buffer.concat(this.fragments);
+    const begun = this.begun;
+    this.reset();
+    yield { kind: 'whole', offset: begun, bytes };
+  }
+
+  private reset(): void {
+    this.fragments = [];
+    this.begun = undefined;
+  }
+}

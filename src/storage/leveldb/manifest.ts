@@ -1,0 +1,91 @@
+// Reads which tables and logs a LevelDB directory uses. Safe while LevelDB appends to the manifest: an
+// unfinished last record is ignored. Source: LevelDB's db/version_edit.cc.
+
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { FieldReader } from './bytes.js';
+import { readRecords } from './log-records.js';
+
+/** The state described by LevelDB's manifest. */
+export interface Manifest {
+  /** Logs with lower numbers are already in the tables. */
+  readonly firstLog: number;
+  /** Operations through this one are in the tables or in the logs. */
+  readonly lastSequence: number;
+  /** Bytes of each table in use, by number. */
+  readonly tables: ReadonlyMap<number, number>;
+}
+
+/** The field tags of a manifest record. */
+const tags = {
+  comparator: 1,
+  logNumber: 2,
+  nextFile: 3,
+  lastSequence: 4,
+  compactPointer: 5,
+  deletedFile: 6,
+  newFile: 7,
+  previousLog: 9,
+} as const;
+
+/** The manifest that CURRENT names, or a description of what is corrupt. */
+export async function readManifest(directory: string): Promise<Manifest | string> {
+  if (!existsSync(join(directory, 'CURRENT'))) return 'its file CURRENT is missing';
+  const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(join(directory, 'CURRENT'), 'latin1'))?.[1];
+  if (name === undefined || !existsSync(join(directory, name))) {
+    return 'its file CURRENT does not name an existing MANIFEST';
+  }
+  const manifest = { firstLog: 0, lastSequence: 0, tables: new Map<number, number>() };
+  let badOffset: number | undefined;
+  for await (const record of readRecords(join(directory, name))) {
+    if (record.kind === 'bad') badOffset ??= record.offset;
+    // Each record is synced before the next one is begun, so only the last one may be torn.
+    if (record.kind === 'bad' && record.isBitRot !== true) continue;
+    if (record.kind === 'bad' || badOffset !== undefined)
+      return `its file ${name} is damaged at offset ${badOffset}`;
+    const fields = new FieldReader(record.bytes);
+    while (!fields.atEnd) if (!takeField(fields, manifest)) return `its file ${name} cannot be parsed`;
+  }
+  return manifest;
+}
+
+function takeField(
+  fields: FieldReader,
+  manifest: { firstLog: number; lastSequence: number; readonly tables: Map<number, number> },
+): boolean {
+  switch (fields.number()) {
+    case tags.logNumber:
+      manifest.firstLog = fields.number();
+      break;
+    case tags.lastSequence:
+      manifest.lastSequence = fields.number();
+      break;
+    case tags.nextFile:
+    case tags.previousLog:
+      fields.number();
+      break;
+    case tags.comparator:
+      fields.text();
+      break;
+    case tags.compactPointer:
+      fields.number();
+      fields.text();
+      break;
+    case tags.deletedFile:
+      fields.number();
+      manifest.tables.delete(fields.number());
+      break;
+    case tags.newFile: {
+      fields.number();
+      const table = fields.number();
+      manifest.tables.set(table, fields.number());
+      fields.text();
+      fields.text();
+      break;
+    }
+    default:
+      return false;
+  }
+  return !fields.isOver;
+}

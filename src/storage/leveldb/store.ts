@@ -1,0 +1,475 @@
+// The `OrderedStore` implementation on LevelDB, and the layer where promises become callbacks. It enforces
+// three rules that LevelDB does not:
+// - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
+//   unreadable.
+// - Only one batch is in progress, because concurrent batches have no defined order.
+// - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
+//   file.
+//
+// History has its own database in a subdirectory. Its records arrive in key order and never change, so on
+// their own LevelDB never has to merge them. They are durable before the rest of their batch is written, and
+// are deleted only after the batch that stops referring to them is durable.
+//
+// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts).
+
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { Level } from 'level';
+import { assert } from '../../base/assert.js';
+import type { ByteString } from '../../base/bytes.js';
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { HistoryPrefix, OpenStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
+import { directoryInUse } from '../data-dir/lock.js';
+import { findStoreCorruption, historyCheckBytesMax } from './check.js';
+import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
+import { syncDirectoryAt } from '../disk/node-disk.js';
+import { Batch, borrowKey, type Database } from './batch.js';
+import { renewGateMarker, wasAlwaysGated } from './gate-marker.js';
+import { GatedDatabase } from './gated-database.js';
+import { HistoryFrontier } from './history-frontier.js';
+import { beginOpening, endOpening } from './crash-marker.js';
+import { Reclaimer } from './reclaimer.js';
+
+const databaseOptions = {
+  keyEncoding: 'buffer',
+  valueEncoding: 'buffer',
+  compression: false,
+  // The block cache matters only beyond the first thousand tables, which are memory-mapped and read in place.
+  cacheSize: 8 * 1024 * 1024,
+} as const;
+
+/**
+ * The size of LevelDB's own memtable, which it replays from its log after a crash. A larger one means fewer
+ * merges, which history does not need.
+ */
+const writeBufferBytes: PerDatabase<number> = { main: 8 * 1024 * 1024, history: 4 * 1024 * 1024 };
+
+const historyPrefix: HistoryPrefix = 'V/';
+/** The exclusive end of the history keys. */
+const historyEnd = 'V0';
+/** The subdirectory of the history database. */
+const historySubdirectory = 'history';
+/** History is written in pieces of this size. */
+const pieceBytes = 1024 * 1024;
+
+/**
+ * The number of tables that a store keeps open if descriptors are plentiful. This is LevelDB's default and
+ * covers 2 GB. Other tables are opened on demand.
+ */
+export const storeFilesMax = 1_000;
+
+export interface LevelStoreOptions {
+  /** Defaults to a new instance without spare descriptors. */
+  readonly descriptors?: Descriptors;
+  /** The number of tables to keep open. Default `storeFilesMax`. */
+  readonly filesMax?: number;
+}
+
+/** One value for each of a store's two databases. */
+interface PerDatabase<T> {
+  readonly main: T;
+  readonly history: T;
+}
+
+/** The open databases of a store, and what was found when they were opened. */
+interface Opened extends PerDatabase<Database> {
+  readonly frontier: HistoryFrontier;
+  readonly needsRebuild: boolean;
+}
+
+/** The longest time spent building a batch before yielding to the event loop. */
+const sliceMs = 2;
+/**
+ * The pause after each slice. Most batches are not awaited, and all members build theirs at about the same
+ * time.
+ */
+const pauseMs = 6;
+/** After this long, pauses are skipped, because the apply loop may soon have to wait for the batch. */
+const hurryAfterMs = 1_000;
+/** Operations between clock checks. */
+const clockCheckInterval = 64;
+
+/** How often the size of an open store is measured, which requires listing its directory. */
+const measureIntervalMs = 5_000;
+
+/**
+ * Opens the store in `directory` exclusively, creating it if needed. Rejects with `IDENTITY` if another
+ * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
+ */
+export async function openLevelStore(
+  directory: string,
+  options: LevelStoreOptions = {},
+): Promise<LevelStore> {
+  const { descriptors = new Descriptors(), filesMax = storeFilesMax } = options;
+  let databases: Opened;
+  try {
+    const open = (): Promise<Opened> => openDatabases(directory, filesMax, descriptors);
+    databases = await descriptors.retryAsync(`open the store ${basename(directory)}`, open);
+  } catch (error) {
+    throw KvorumError.is(error) ? error : openError(directory, error);
+  }
+  const store = new LevelStore(directory, databases, descriptors);
+  await store.measure();
+  return store;
+}
+
+async function openDatabases(directory: string, filesMax: number, descriptors: Descriptors): Promise<Opened> {
+  const historyDirectory = join(directory, historySubdirectory);
+  const corruption =
+    (await findStoreCorruption(directory)) ?? (await findHistoryCorruption(directory, historyDirectory));
+  if (corruption !== undefined) throw corruptStore(directory, corruption, undefined);
+  beginOpening(directory);
+  try {
+    // Create the history directory first, so that its absence always indicates corruption.
+    if (!existsSync(historyDirectory)) {
+      await mkdir(historyDirectory, { recursive: true });
+      await syncDirectoryAsync(directory, descriptors);
+    }
+    const maxOpenFiles = Math.ceil(filesMax / 2);
+    const needsRebuild = !(await wasAlwaysGated(directory));
+    // The main database's lock protects both databases.
+    const main = await openDatabase(directory, maxOpenFiles, writeBufferBytes.main);
+    let history: Database | undefined;
+    try {
+      if (!needsRebuild) await renewGateMarker(directory);
+      history = await openDatabase(historyDirectory, maxOpenFiles, writeBufferBytes.history);
+      return { main, history, frontier: await HistoryFrontier.read(history), needsRebuild };
+    } catch (error) {
+      await history?.close().catch(() => undefined);
+      await main.close().catch(() => undefined);
+      throw error;
+    }
+  } finally {
+    endOpening(directory);
+  }
+}
+
+async function openDatabase(
+  directory: string,
+  maxOpenFiles: number,
+  writeBufferSize: number,
+): Promise<Database> {
+  // Construct it only now, because a `Level` opens its directory automatically.
+  const database: Database = new Level(directory, { ...databaseOptions, maxOpenFiles, writeBufferSize });
+  await database.open();
+  return database;
+}
+
+async function findHistoryCorruption(
+  directory: string,
+  historyDirectory: string,
+): Promise<string | undefined> {
+  const hasMain = existsSync(join(directory, 'CURRENT'));
+  if (hasMain && !existsSync(historyDirectory)) return `its directory ${historySubdirectory} is missing`;
+  const corruption = await findStoreCorruption(historyDirectory, historyCheckBytesMax);
+  return corruption === undefined ? undefined : `in ${historySubdirectory}, ${corruption}`;
+}
+
+export class LevelStore implements OpenStore {
+  readonly needsRebuild: boolean;
+  readonly reclaimer: Reclaimer;
+  private readonly directory: string;
+  private readonly databases: PerDatabase<Database>;
+  private readonly gated: PerDatabase<GatedDatabase>;
+  private readonly frontier: HistoryFrontier;
+  private readonly descriptors: Descriptors;
+  private readonly batches: PerDatabase<Batch> & { readonly removals: Batch };
+  private writing = false;
+  /** The first write error. It fails all later writes. */
+  private writeError: KvorumError | undefined;
+  private measuredBytes = 0;
+  private readonly measuring: NodeJS.Timeout;
+
+  constructor(directory: string, databases: Opened, descriptors: Descriptors) {
+    this.directory = directory;
+    this.databases = databases;
+    this.needsRebuild = databases.needsRebuild;
+    this.frontier = databases.frontier;
+    const { main, history } = databases;
+    this.gated = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
+    this.batches = { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
+    this.descriptors = descriptors;
+    this.reclaimer = new Reclaimer(main, history);
+    this.measuring = setInterval(() => void this.measure(), measureIntervalMs).unref();
+  }
+
+  getSync(key: ByteString): Uint8Array | undefined {
+    try {
+      return this.databaseOf(key).getSync(borrowKey(key));
+    } catch (error) {
+      if (isOutOfDescriptors(error)) return this.retryGet(key);
+      throw this.failed('read of', error);
+    }
+  }
+
+  fetchRange(
+    range: StoreRange,
+    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
+  ): void {
+    settle(
+      this.retried('read from the store', () => this.readRange(range)),
+      (records) => done(undefined, records),
+      (error) => done(this.failed('range read of', error), []),
+    );
+  }
+
+  fetchMany(
+    keys: readonly ByteString[],
+    done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
+  ): void {
+    settle(
+      this.retried('read from the store', () => this.getMany(keys)),
+      (values) => done(undefined, values),
+      (error) => done(this.failed('read of', error), []),
+    );
+  }
+
+  writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited = false): void {
+    assert(!this.writing, 'a batch is already in progress');
+    const writeError = this.writeError;
+    if (writeError !== undefined) {
+      setImmediate(() => done(writeError));
+      return;
+    }
+    this.writing = true;
+    const finish = (error: Error | undefined): void => {
+      this.writing = false;
+      if (error !== undefined) this.writeError = this.failed('write to', error);
+      done(this.writeError);
+    };
+    settle(
+      this.retried('write to the store', () => this.write(operations, isAwaited)),
+      () => finish(undefined),
+      finish,
+    );
+  }
+
+  reclaimSpace(freeBytes: number): void {
+    this.reclaimer.reclaimNow(freeBytes);
+  }
+
+  bytesOnDisk(): number {
+    return this.measuredBytes;
+  }
+
+  /** Updates `bytesOnDisk`. */
+  async measure(): Promise<void> {
+    let bytes = 0;
+    try {
+      for (const directory of [this.directory, join(this.directory, historySubdirectory)]) {
+        for (const name of await readdir(directory)) bytes += await sizeOf(join(directory, name));
+      }
+    } catch {
+      // The directory is unreadable. Keep the last measurement; the next write will report the error.
+      return;
+    }
+    this.measuredBytes = bytes;
+  }
+
+  /** Closes both databases and releases the directory lock. */
+  close(done: Done): void {
+    clearInterval(this.measuring);
+    const { main, history } = this.databases;
+    settle(
+      promised(() => history.close()).finally(() => main.close()),
+      () => done(undefined),
+      (error) => done(this.failed('closing of', error)),
+    );
+  }
+
+  private databaseOf(key: ByteString): Database {
+    return isOfHistory(key) ? this.databases.history : this.databases.main;
+  }
+
+  private async readRange(range: StoreRange): Promise<StoreRecord[]> {
+    const parts = partsOf(range).map(({ name, start, end }) =>
+      this.gated[name].range({ ...range, start, end }),
+    );
+    return (await Promise.all(parts)).flat().slice(0, range.limit);
+  }
+
+  private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
+    // In this order: the history that is read afterwards has every version that a main record refers to.
+    const others = await this.gated.main.getMany(keys.filter((key) => !isOfHistory(key)));
+    if (others.length === keys.length) return others;
+    const versions = await this.gated.history.getMany(keys.filter(isOfHistory));
+    let nextOther = 0;
+    let nextVersion = 0;
+    return keys.map((key) => (isOfHistory(key) ? versions[nextVersion++] : others[nextOther++]));
+  }
+
+  /** Builds the batch in time slices, because it may be large. */
+  private async write(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
+    const { main: batch, history: piece, removals } = this.batches;
+    // An earlier attempt may have stopped halfway.
+    for (const each of [batch, piece, removals]) each.clear();
+    let hasHistory = false;
+    let overwritesHistory = false;
+    const writePiece = (): Promise<void> =>
+      overwritesHistory ? this.gated.history.write(piece) : piece.write();
+    let count = 0;
+    const beganMs = performance.now();
+    let sliceBeganMs = beganMs;
+    for (const operation of operations) {
+      if (++count % clockCheckInterval === 0 && performance.now() - sliceBeganMs >= sliceMs) {
+        if (!isAwaited && sliceBeganMs - beganMs < hurryAfterMs) await pause();
+        else await nextTick();
+        sliceBeganMs = performance.now();
+      }
+      if (!isOfHistory(operation.key)) {
+        batch.add(operation);
+        continue;
+      }
+      if (operation.type === 'delete') {
+        removals.add(operation);
+        const frontierRecord = this.frontier.recordOfDeletion(operation.key);
+        if (frontierRecord !== undefined) removals.add(frontierRecord);
+        this.reclaimer.noteDeletion(operation.key);
+        continue;
+      }
+      hasHistory = true;
+      if (!this.frontier.advance(operation.key)) overwritesHistory = true;
+      piece.add(operation);
+      if (piece.bytes >= pieceBytes) await writePiece();
+    }
+    await writePiece();
+    if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
+    await this.gated.main.write(batch);
+    await syncDirectoryAsync(this.directory, this.descriptors);
+    if (removals.bytes === 0) return;
+    await this.gated.history.write(removals);
+    await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
+    this.reclaimer.deletionsWritten();
+  }
+
+  private retryGet(key: ByteString): Uint8Array | undefined {
+    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(borrowKey(key));
+    try {
+      return this.descriptors.retrySync('read from the store', read);
+    } catch (error) {
+      throw this.failed('read of', error);
+    }
+  }
+
+  /** Retries only operations that fail because file descriptors are exhausted. */
+  private async retried<T>(action: string, begin: () => Promise<T>): Promise<T> {
+    try {
+      return await begin();
+    } catch (error) {
+      if (!isOutOfDescriptors(error)) throw error;
+      return await this.descriptors.retryAsync(action, begin);
+    }
+  }
+
+  private failed(action: string, cause: unknown): KvorumError {
+    if (KvorumError.is(cause)) return cause;
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    if (codeOf(cause) === 'LEVEL_CORRUPTION') return corruptStore(this.directory, reason, cause);
+    const details = { path: this.directory, errno: reason };
+    return new KvorumError('DISK', `${action} the store in ${this.directory} failed: ${reason}`, {
+      details,
+      cause,
+    });
+  }
+}
+
+function larger(a: ByteString, b: ByteString): ByteString {
+  return a > b ? a : b;
+}
+
+function smaller(a: ByteString, b: ByteString): ByteString {
+  return a < b ? a : b;
+}
+
+function isOfHistory(key: ByteString): boolean {
+  return key[0] === historyPrefix[0] && key[1] === historyPrefix[1];
+}
+
+/** Splits a range by database, in read order. */
+function partsOf({
+  start,
+  end,
+  reverse,
+}: StoreRange): (Pick<StoreRange, 'start' | 'end'> & { readonly name: keyof PerDatabase<unknown> })[] {
+  const spans = [
+    { name: 'main', start: '', end: historyPrefix },
+    { name: 'history', start: historyPrefix, end: historyEnd },
+    { name: 'main', start: historyEnd, end },
+  ] as const;
+  const parts = spans.flatMap((span) => {
+    const part = { name: span.name, start: larger(start, span.start), end: smaller(end, span.end) };
+    return part.start < part.end ? [part] : [];
+  });
+  return reverse ? parts.reverse() : parts;
+}
+
+function syncDirectoryAsync(directory: string, descriptors: Descriptors): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const done: Done = (error) => (error === undefined ? resolve() : reject(error));
+    syncDirectoryAt(directory, directory, done, descriptors);
+  });
+}
+
+function pause(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, pauseMs));
+}
+
+function nextTick(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
+/** Converts a synchronous throw, as from a closed database, into a rejection. */
+function promised<T>(begin: () => Promise<T>): Promise<T> {
+  try {
+    return begin();
+  } catch (error) {
+    return Promise.reject(error instanceof Error ? error : new Error(String(error)));
+  }
+}
+
+/**
+ * Passes a promise's outcome to one of two callbacks. An exception in a callback is not caught and ends the
+ * process.
+ */
+function settle<T>(
+  promise: Promise<T>,
+  resolved: (value: T) => void,
+  rejected: (error: Error) => void,
+): void {
+  promise.then(
+    (value) => setImmediate(resolved, value),
+    (error: unknown) => setImmediate(rejected, error instanceof Error ? error : new Error(String(error))),
+  );
+}
+
+async function sizeOf(path: string): Promise<number> {
+  try {
+    return (await stat(path)).size;
+  } catch {
+    // LevelDB removed the file since it was listed.
+    return 0;
+  }
+}
+
+function openError(directory: string, error: unknown): KvorumError {
+  const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  const code = codeOf(cause);
+  if (code === 'LEVEL_LOCKED') return directoryInUse(directory, error);
+  if (code === 'LEVEL_CORRUPTION') return corruptStore(directory, reason, cause);
+  const details = { path: directory, errno: reason };
+  return new KvorumError('DISK', `the store in ${directory} cannot be opened: ${reason}`, { details, cause });
+}
+
+function codeOf(error: unknown): unknown {
+  return error instanceof Error && 'code' in error ? error.code : undefined;
+}
+
+function corruptStore(directory: string, reason: string, cause: unknown): KvorumError {
+  return new KvorumError('CORRUPT', `the store in ${directory} is damaged: ${reason}`, {
+    details: { path: directory, store: basename(directory) },
+    cause,
+  });
+}

@@ -1,0 +1,175 @@
+// Manages the LevelDB stores of a data directory: `db`, and `db-2`, `db-3` … for stores received as
+// snapshots. A store is renamed before it is removed, because LevelDB would open a half-removed store as if
+// the missing files had been empty. Directory entries are synced before an operation completes, because
+// LevelDB syncs only its own directory.
+
+import { existsSync } from 'node:fs';
+import { readdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { OpenStore, Stores } from '../../kv/store.js';
+import { openLevelStore, storeFilesMax, type LevelStore } from './store.js';
+import { Descriptors } from '../disk/descriptors.js';
+import { syncDirectoryAt } from '../disk/node-disk.js';
+import { endOpening } from './crash-marker.js';
+
+interface Opened {
+  readonly name: string;
+  readonly opening: Promise<LevelStore>;
+  /** Set once closing starts. The directory is unlocked when it resolves. */
+  closed: Promise<void> | undefined;
+}
+
+export interface LevelStoresOptions {
+  /** Defaults to a new instance. The caller closes the one that it passes. */
+  readonly descriptors?: Descriptors;
+  /** The number of tables that each store keeps open. Default `storeFilesMax`. */
+  readonly filesMax?: number;
+  /** Tests replace this to inject failures. */
+  readonly sync?: typeof syncDirectoryAt;
+}
+
+const storeName = /^db(-[1-9]\d*)?$/;
+const removedName = /^db(-[1-9]\d*)?\.removed$/;
+
+export class LevelStores implements Stores {
+  private readonly dataDirectory: string;
+  /** The stores that are opening, open or closing. */
+  private readonly opened = new Set<Opened>();
+  private readonly descriptors: Descriptors;
+  private readonly filesMax: number;
+  private readonly sync: typeof syncDirectoryAt;
+
+  /** `dataDirectory` exists, and this process holds its lock (storage/data-dir/lock.ts). */
+  constructor(dataDirectory: string, options: LevelStoresOptions = {}) {
+    this.dataDirectory = dataDirectory;
+    this.descriptors = options.descriptors ?? new Descriptors();
+    this.filesMax = options.filesMax ?? storeFilesMax;
+    this.sync = options.sync ?? syncDirectoryAt;
+  }
+
+  open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+    // A store of the same name that is still closing holds the directory lock.
+    const closing = [...this.opened].filter((other) => other.name === name).map((other) => other.closed);
+    const opened: Opened = { name, opening: this.openDurably(name, closing), closed: undefined };
+    this.opened.add(opened);
+    opened.opening.then(
+      (store) => setImmediate(done, undefined, this.tracked(opened, store)),
+      (error: unknown) => {
+        this.opened.delete(opened);
+        setImmediate(done, asError(error), undefined);
+      },
+    );
+  }
+
+  list(done: (error: Error | undefined, names: readonly string[]) => void): void {
+    this.listAndClear().then(
+      (names) => setImmediate(done, undefined, names),
+      (error: unknown) => setImmediate(done, this.failed('list the stores in', error), []),
+    );
+  }
+
+  remove(name: string, done: Done): void {
+    this.removeAtomically(name).then(
+      () => setImmediate(done, undefined),
+      (error: unknown) => setImmediate(done, this.failed(`remove the store ${name} in`, error)),
+    );
+  }
+
+  /** Closes the stores that a stopped node left open, and waits for those already closing. */
+  async closeAll(): Promise<void> {
+    for (const opened of [...this.opened]) {
+      const store = await opened.opening.catch(() => undefined);
+      if (store !== undefined) await this.closeOnce(opened, store);
+    }
+  }
+
+  private tracked(opened: Opened, store: LevelStore): OpenStore {
+    return {
+      getSync: (key) => store.getSync(key),
+      fetchRange: (range, done) => store.fetchRange(range, done),
+      fetchMany: (keys, done) => store.fetchMany(keys, done),
+      writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, done, isAwaited),
+      needsRebuild: store.needsRebuild,
+      reclaimSpace: (freeBytes) => store.reclaimSpace(freeBytes),
+      bytesOnDisk: () => store.bytesOnDisk(),
+      close: (done) => {
+        this.closeOnce(opened, store).then(
+          () => setImmediate(done, undefined),
+          (error: unknown) => setImmediate(done, asError(error)),
+        );
+      },
+    };
+  }
+
+  private closeOnce(opened: Opened, store: LevelStore): Promise<void> {
+    opened.closed ??= closeStore(store).finally(() => this.opened.delete(opened));
+    return opened.closed;
+  }
+
+  private async openDurably(
+    name: string,
+    closing: readonly (Promise<void> | undefined)[],
+  ): Promise<LevelStore> {
+    // Ignore close errors. LevelDB reports it if the directory is still locked.
+    await Promise.allSettled(closing);
+    const directory = join(this.dataDirectory, name);
+    const isNew = !existsSync(directory);
+    const store = await openLevelStore(directory, { descriptors: this.descriptors, filesMax: this.filesMax });
+    try {
+      if (isNew) await this.syncDataDirectory();
+    } catch (error) {
+      await closeStore(store).catch(() => undefined);
+      throw error;
+    }
+    return store;
+  }
+
+  private async listAndClear(): Promise<string[]> {
+    const list = (): Promise<string[]> => readdir(this.dataDirectory);
+    const names = await this.descriptors.retryAsync('list the stores', list);
+    // Finish removals that a crash interrupted after the rename.
+    for (const name of names) if (removedName.test(name)) await this.removeDirectory(name);
+    return names.filter((name) => storeName.test(name)).sort();
+  }
+
+  private async removeAtomically(name: string): Promise<void> {
+    endOpening(join(this.dataDirectory, name));
+    const removed = `${name}.removed`;
+    await this.removeDirectory(removed);
+    if (!existsSync(join(this.dataDirectory, name))) return;
+    await rename(join(this.dataDirectory, name), join(this.dataDirectory, removed));
+    await this.syncDataDirectory();
+    await this.removeDirectory(removed);
+  }
+
+  private async removeDirectory(name: string): Promise<void> {
+    const remove = (): Promise<void> => rm(join(this.dataDirectory, name), { recursive: true, force: true });
+    await this.descriptors.retryAsync(`remove ${name}`, remove);
+  }
+
+  private syncDataDirectory(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const done: Done = (error) => (error === undefined ? resolve() : reject(error));
+      this.sync(this.dataDirectory, '.', done, this.descriptors);
+    });
+  }
+
+  private failed(action: string, cause: unknown): KvorumError {
+    if (KvorumError.is(cause)) return cause;
+    const { message, code } = asError(cause) as NodeJS.ErrnoException;
+    const details = { path: this.dataDirectory, errno: code ?? message };
+    return new KvorumError('DISK', `cannot ${action} ${this.dataDirectory}: ${message}`, { details, cause });
+  }
+}
+
+function closeStore(store: LevelStore): Promise<void> {
+  return new Promise((resolve, reject) => {
+    store.close((error) => (error === undefined ? resolve() : reject(error)));
+  });
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error));
+}

@@ -1,0 +1,191 @@
+// Verifies the checksums of a LevelDB table, which LevelDB ignores when it reads. A flipped bit in a key, the
+// index, the metaindex or the Bloom filter makes keys look absent. Never trusts a length or an offset that is
+// not within the file. Source: LevelDB's doc/table_format.md.
+
+import { open, type FileHandle } from 'node:fs/promises';
+import type { ByteString } from '../../base/bytes.js';
+import { crc32c, FieldReader, unmask } from './bytes.js';
+
+/** Two padded block handles (offset and length), then an eight-byte magic number. */
+const footerBytes = 48;
+const magic = 0xdb47_7524_8b80_fb57n;
+/** After each block: whether it is compressed, and its checksum. */
+const trailerBytes = 5;
+/** Bytes per read. Verifying this much takes about a millisecond. */
+const runBytesMax = 262_144;
+/** After each key: the kind of the operation that wrote it, then its sequence number. */
+const keySuffixBytes = 8;
+const kindDeletion = 0;
+const uncompressed = 0;
+
+interface BlockHandle {
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+export interface TableCheckOptions {
+  /** Verifies only the index, the metaindex and the filter. Default false. */
+  readonly skipsData?: boolean;
+  /** Describes what is wrong with a record whose block has the right checksum. */
+  readonly problemOfRecord?: (key: ByteString, value: Uint8Array) => string | undefined;
+  /** Awaited after each run of blocks, with its size and the time that verifying it held the event loop. */
+  readonly pace?: (bytes: number, busyMs: number) => Promise<void>;
+}
+
+/** Describes the first corruption in the table; `undefined` if there is none. `bytes`: the size of the file. */
+export async function checkBlocks(
+  path: string,
+  bytes: number,
+  options: TableCheckOptions = {},
+): Promise<string | undefined> {
+  if (bytes < footerBytes) return 'it is shorter than a table footer';
+  const file = await open(path, 'r');
+  try {
+    const footer = await read(file, { offset: bytes - footerBytes, bytes: footerBytes });
+    if (footer.readBigUInt64LE(footerBytes - 8) !== magic) return 'it has no valid table footer';
+    const handles = new FieldReader(footer);
+    // The metaindex lists the filter block, and the index the data blocks.
+    const [metaindex, index] = [readHandle(handles), readHandle(handles)];
+    const table = { file, bytes };
+    const dataOptions = options.skipsData === true ? undefined : options;
+    return (
+      (await checkIndexedBlocks(table, metaindex, { ...options, problemOfRecord: undefined })) ??
+      (await checkIndexedBlocks(table, index, dataOptions))
+    );
+  } finally {
+    await file.close();
+  }
+}
+
+interface Table {
+  readonly file: FileHandle;
+  readonly bytes: number;
+}
+
+interface BlockCheck extends Pick<TableCheckOptions, 'pace'> {
+  readonly problemOfRecord?: TableCheckOptions['problemOfRecord'] | undefined;
+}
+
+/** Verifies an index block and, unless `check` is `undefined`, the blocks that it lists. */
+async function checkIndexedBlocks(
+  table: Table,
+  indexHandle: BlockHandle,
+  check: BlockCheck | undefined,
+): Promise<string | undefined> {
+  if (!isWithin(indexHandle, table.bytes)) return badChecksum(indexHandle);
+  const index = await read(table.file, {
+    offset: indexHandle.offset,
+    bytes: indexHandle.bytes + trailerBytes,
+  });
+  if (!hasValidChecksum(index)) return badChecksum(indexHandle);
+  if (check === undefined) return undefined;
+  const blockHandles: BlockHandle[] = [];
+  const problem = findInBlock(index, (_key, handle) => {
+    const blockHandle = readHandle(new FieldReader(handle));
+    blockHandles.push(blockHandle);
+    return isWithin(blockHandle, table.bytes) ? undefined : badChecksum(blockHandle);
+  });
+  if (problem !== undefined) return problem;
+  await check.pace?.(index.length, 0);
+  for (const run of runsOf(blockHandles)) {
+    const found = await checkRun(table.file, run, check);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** Adjacent blocks that are read together. */
+interface Run {
+  readonly offset: number;
+  bytes: number;
+  readonly blocks: BlockHandle[];
+}
+
+function runsOf(blocks: readonly BlockHandle[]): Run[] {
+  const runs: Run[] = [];
+  for (const blockHandle of blocks) {
+    let run = runs.at(-1);
+    if (
+      run === undefined ||
+      blockHandle.offset !== run.offset + run.bytes ||
+      run.bytes + blockHandle.bytes > runBytesMax
+    ) {
+      run = { offset: blockHandle.offset, bytes: 0, blocks: [] };
+      runs.push(run);
+    }
+    run.blocks.push(blockHandle);
+    run.bytes += blockHandle.bytes + trailerBytes;
+  }
+  return runs;
+}
+
+async function checkRun(
+  file: FileHandle,
+  run: Run,
+  { problemOfRecord, pace }: BlockCheck,
+): Promise<string | undefined> {
+  const buffer = await read(file, run);
+  const startedMs = performance.now();
+  for (const blockHandle of run.blocks) {
+    const begin = blockHandle.offset - run.offset;
+    const block = buffer.subarray(begin, begin + blockHandle.bytes + trailerBytes);
+    if (!hasValidChecksum(block)) return badChecksum(blockHandle);
+    if (problemOfRecord === undefined) continue;
+    const problem = findInBlock(block, (key, value) =>
+      key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
+        ? undefined
+        : problemOfRecord(key.slice(0, -keySuffixBytes), value),
+    );
+    if (problem !== undefined) return problem;
+  }
+  await pace?.(run.bytes, performance.now() - startedMs);
+  return undefined;
+}
+
+/** Visits the entries of a block (with its trailer) until `visit` returns a problem. */
+function findInBlock(
+  block: Buffer,
+  visit: (key: ByteString, value: Buffer) => string | undefined,
+): string | undefined {
+  const bytes = block.length - trailerBytes;
+  // Stores are written without compression. Of a block that another tool compressed, only the checksum counts.
+  if (block[bytes] !== uncompressed) return undefined;
+  const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
+  if (end < 0) return malformedBlock;
+  const fields = new FieldReader(block.subarray(0, end));
+  for (let key = ''; !fields.atEnd;) {
+    const [sharedBytes, ownBytes, valueBytes] = [fields.number(), fields.number(), fields.number()];
+    key = key.slice(0, sharedBytes) + fields.text(ownBytes).toString('latin1');
+    const value = fields.text(valueBytes);
+    const problem = fields.isOver ? malformedBlock : visit(key, value);
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
+}
+
+const malformedBlock = 'one of its blocks is malformed';
+
+function readHandle(fields: FieldReader): BlockHandle {
+  const offset = fields.number();
+  return { offset, bytes: fields.number() };
+}
+
+function isWithin({ offset, bytes }: BlockHandle, fileBytes: number): boolean {
+  return offset + bytes + trailerBytes <= fileBytes - footerBytes;
+}
+
+/** Verifies the checksum of a block, which includes its trailer. */
+function hasValidChecksum(block: Buffer): boolean {
+  const checked = block.length - trailerBytes + 1;
+  return unmask(block.readUInt32LE(checked)) === crc32c(block.subarray(0, checked));
+}
+
+async function read(file: FileHandle, { offset, bytes }: BlockHandle): Promise<Buffer> {
+  const buffer = Buffer.allocUnsafe(bytes);
+  const { bytesRead } = await file.read(buffer, 0, bytes, offset);
+  return buffer.fill(0, bytesRead);
+}
+
+function badChecksum({ offset, bytes }: BlockHandle): string {
+  return `its block of ${bytes} bytes at offset ${offset} does not match its checksum`;
+}

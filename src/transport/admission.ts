@@ -1,0 +1,164 @@
+// Admission control: separate connection limits for unauthenticated connections, clients and members, so that
+// no kind can starve another. A connection is unauthenticated until its hello is accepted. When that pool is
+// full, the longest-idle connection of the address with the most connections is evicted. This class only
+// decides; the listener closes the sockets.
+
+import type { Origin } from '../base/env.js';
+
+export type SlotKind = 'client' | 'member';
+
+export interface AdmissionLimits {
+  readonly strangersMax: number;
+  readonly clientsMax: number;
+  /** The client limit for each non-loopback address. */
+  readonly addressClientsMax: number;
+  /** Member links beyond this limit stay in the unauthenticated pool. */
+  readonly membersMax: number;
+}
+
+/** Why a client gets no slot: the node's limit or the per-address limit is reached. */
+export type NoSlotReason = 'full' | 'address';
+
+interface Slot {
+  readonly origin: Origin;
+  kind: 'stranger' | SlotKind;
+}
+
+export class Admission<Connection> {
+  private readonly limits: AdmissionLimits;
+  private readonly slots = new Map<Connection, Slot>();
+  /** The unauthenticated connections, longest idle first. */
+  private readonly unauthenticated = new Map<Connection, Slot>();
+  private readonly unauthenticatedByAddress = new Map<string, number>();
+  private readonly clientsByAddress = new Map<string, number>();
+  private readonly membersByAddress = new Map<string, number>();
+  private readonly counts: Record<SlotKind, number> = { client: 0, member: 0 };
+
+  constructor(limits: AdmissionLimits) {
+    this.limits = limits;
+  }
+
+  get unauthenticatedCount(): number {
+    return this.unauthenticated.size;
+  }
+
+  count(kind: SlotKind): number {
+    return this.counts[kind];
+  }
+
+  /** Whether a member is connected from this address. */
+  hasMemberAt({ address }: Origin): boolean {
+    return this.membersByAddress.has(address);
+  }
+
+  /** Adds a new connection as unauthenticated. Returns the connection evicted for it, if any. */
+  arrive(connection: Connection, origin: Origin): Connection | undefined {
+    const slot: Slot = { origin, kind: 'stranger' };
+    this.slots.set(connection, slot);
+    return this.addUnauthenticated(connection, slot);
+  }
+
+  /** Records activity on an unauthenticated connection, which moves it to the end of the eviction order. */
+  touch(connection: Connection): void {
+    const slot = this.unauthenticated.get(connection);
+    if (slot === undefined) return;
+    this.unauthenticated.delete(connection);
+    this.unauthenticated.set(connection, slot);
+  }
+
+  /**
+   * Gives an identified connection a slot. If none is free, returns the reason, and the connection stays
+   * unauthenticated.
+   */
+  admit(connection: Connection, kind: SlotKind): NoSlotReason | undefined {
+    const slot = this.unauthenticated.get(connection);
+    if (slot === undefined) return undefined;
+    const { address, isLocal } = slot.origin;
+    if (kind === 'client') {
+      const { clientsMax, addressClientsMax } = this.limits;
+      if (this.counts.client >= clientsMax) return 'full';
+      const ofAddress = this.clientsByAddress.get(address) ?? 0;
+      if (!isLocal && ofAddress >= addressClientsMax) return 'address';
+    } else if (this.counts.member >= this.limits.membersMax) return undefined;
+    this.removeUnauthenticated(connection, slot);
+    slot.kind = kind;
+    this.counts[kind]++;
+    add(kind === 'client' ? this.clientsByAddress : this.membersByAddress, address, 1);
+    return undefined;
+  }
+
+  /**
+   * Frees the slot of a closing connection, which counts as unauthenticated until the close completes. Like
+   * `arrive`, returns the evicted connection.
+   */
+  release(connection: Connection): Connection | undefined {
+    const slot = this.slots.get(connection);
+    if (slot === undefined || slot.kind === 'stranger') return undefined;
+    this.freeSlot(connection, slot);
+    slot.kind = 'stranger';
+    return this.addUnauthenticated(connection, slot);
+  }
+
+  /** Removes a closed connection. */
+  leave(connection: Connection): void {
+    const slot = this.slots.get(connection);
+    if (slot === undefined) return;
+    this.slots.delete(connection);
+    this.freeSlot(connection, slot);
+  }
+
+  /** Evicts the next unauthenticated connection and returns it. */
+  evict(): Connection | undefined {
+    const most = Math.max(0, ...this.unauthenticatedByAddress.values());
+    for (const [connection, { origin }] of this.unauthenticated) {
+      if (this.unauthenticatedByAddress.get(origin.address) !== most) continue;
+      this.leave(connection);
+      return connection;
+    }
+    return undefined;
+  }
+
+  private addUnauthenticated(connection: Connection, slot: Slot): Connection | undefined {
+    this.unauthenticated.set(connection, slot);
+    add(this.unauthenticatedByAddress, slot.origin.address, 1);
+    return this.unauthenticated.size > this.limits.strangersMax ? this.evict() : undefined;
+  }
+
+  private removeUnauthenticated(connection: Connection, { origin }: Slot): void {
+    if (this.unauthenticated.delete(connection)) add(this.unauthenticatedByAddress, origin.address, -1);
+  }
+
+  private freeSlot(connection: Connection, slot: Slot): void {
+    if (slot.kind === 'stranger') {
+      this.removeUnauthenticated(connection, slot);
+      return;
+    }
+    this.counts[slot.kind]--;
+    add(slot.kind === 'client' ? this.clientsByAddress : this.membersByAddress, slot.origin.address, -1);
+  }
+}
+
+function add(counts: Map<string, number>, name: string, change: number): void {
+  const count = (counts.get(name) ?? 0) + change;
+  if (count === 0) counts.delete(name);
+  else counts.set(name, count);
+}
+
+/**
+ * The origin of a remote address. IPv6 addresses are grouped by their /64 prefix, because one host usually
+ * controls all of it.
+ */
+export function originOf(remoteAddress: string | undefined): Origin {
+  const address = (remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
+  if (!address.includes(':')) return { address, isLocal: address.startsWith('127.') };
+  return { address: networkOf(address), isLocal: address === '::1' };
+}
+
+function networkOf(address: string): string {
+  const [head = '', tail] = address.replace(/%.*$/, '').split('::');
+  const before = head === '' ? [] : head.split(':');
+  const after = tail === undefined || tail === '' ? [] : tail.split(':');
+  const zeros = tail === undefined ? 0 : Math.max(0, 8 - before.length - after.length);
+  const groups = [...before, ...Array.from({ length: zeros }, () => '0'), ...after];
+  return `${groups.slice(0, 4).join(':')}::/64`;
+}

@@ -1,0 +1,196 @@
+// The node's TLS policy for inbound and outbound connections: the certificate it presents and the peers it
+// accepts. ALPN distinguishes members from clients. No data may be exchanged before the certificate is
+// verified, so sessions are never resumed: resumption skips the certificate.
+
+import { constants, type X509Certificate } from 'node:crypto';
+import type { ServerOptions } from 'node:https';
+import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
+import type { Identity, NodeId } from '../base/env.js';
+import { buildPeerChain, type Chain } from '../certificates/chain.js';
+import type { Credentials } from '../certificates/credentials.js';
+import { isNameOf, uriOf } from '../certificates/identity.js';
+import {
+  chainFaultOf,
+  verifyCertificate,
+  certificateRejection,
+  type IdentityRules,
+} from '../certificates/verify.js';
+import type { SlotKind } from './admission.js';
+
+/** The node's credentials and its rules for accepting peers. Always replaced as a whole. */
+export interface TlsPolicy {
+  readonly credentials: Credentials;
+  readonly rules: IdentityRules;
+  /** `none` makes client certificates optional. One that is presented is still verified. */
+  readonly clients: 'required' | 'none';
+}
+
+/** The role and identity that a TLS handshake established. */
+export interface VerifiedPeer {
+  readonly as: SlotKind;
+  /** `undefined` for a client without a certificate. */
+  readonly identity: Identity | undefined;
+}
+
+const protocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<SlotKind, string>;
+const memberVersion = 'TLSv1.3';
+const notTrusted = 'its CA is not trusted any more';
+
+export class TlsAuthenticator {
+  private policy: TlsPolicy;
+  private readonly certificates = new WeakMap<TLSSocket, X509Certificate>();
+  /**
+   * Cached, because creating a context costs as much as a handshake and a member that is down is redialed
+   * often.
+   */
+  private dialing: SecureContext | undefined;
+
+  constructor(policy: TlsPolicy) {
+    this.policy = policy;
+  }
+
+  /** Applies the policy to future handshakes and links. Returns whether the credentials are unchanged. */
+  replace(policy: TlsPolicy): boolean {
+    const isSame = policy.credentials === this.policy.credentials;
+    this.policy = policy;
+    this.dialing = undefined;
+    return isSame;
+  }
+
+  serverOptions(handshakeTimeoutMs: number): ServerOptions {
+    return {
+      ...this.policy.credentials.forTls(),
+      // `verifyInbound` verifies the certificate instead, so that a rejected client can be given the reason.
+      requestCert: true,
+      rejectUnauthorized: false,
+      minVersion: 'TLSv1.2',
+      ALPNProtocols: [protocols.member, protocols.client],
+      // A connection is verified only once. Renegotiation could swap the certificate or stall responses.
+      secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+      handshakeTimeout: handshakeTimeoutMs,
+    };
+  }
+
+  /**
+   * Verifies an inbound connection. Throws `IDENTITY` or `DENIED`, in which case nothing may be read from it.
+   */
+  verifyInbound(socket: TLSSocket): VerifiedPeer {
+    const as = socket.alpnProtocol === protocols.member ? 'member' : 'client';
+    const leaf = this.certificateOf(socket);
+    if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
+    if (leaf === undefined) {
+      if (as === 'client' && this.policy.clients === 'none') return { as, identity: undefined };
+      throw certificateRejection(
+        leaf,
+        `a ${as === 'member' ? 'node' : 'client'} of this cluster must present one`,
+      );
+    }
+    const identity = this.verifyClientCertificate(socket, leaf);
+    if (as === 'member') checkMember(socket, leaf, identity);
+    else if (identity.kind !== 'user')
+      throw certificateRejection(leaf, 'clients must present a user certificate');
+    return { as, identity };
+  }
+
+  /** Connects to a member. Nothing is sent before its certificate is verified. */
+  connect(peerId: NodeId, host: string, port: number): TLSSocket {
+    this.dialing ??= createSecureContext({ ...this.policy.credentials.forTls(), minVersion: memberVersion });
+    const socket: TLSSocket = connect({
+      host,
+      port,
+      secureContext: this.dialing,
+      ALPNProtocols: [protocols.member],
+      // Set explicitly, so that no environment variable can turn it off.
+      rejectUnauthorized: true,
+      // The peer is identified by its certificate, not by its host name.
+      servername: '',
+      checkServerIdentity: () => {
+        try {
+          this.verifyOutbound(socket, peerId);
+          return undefined;
+        } catch (error) {
+          return error as Error;
+        }
+      },
+    });
+    return socket;
+  }
+
+  /**
+   * Verifies an outbound connection. Throws `IDENTITY` or `DENIED` unless the remote side is the node
+   * `peerId`.
+   */
+  verifyOutbound(socket: TLSSocket, peerId: NodeId): Identity {
+    const leaf = this.certificateOf(socket);
+    if (leaf === undefined) throw certificateRejection(leaf, `node ${peerId} must present one`);
+    if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
+    const identity = verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf));
+    checkMember(socket, leaf, identity);
+    if (isNameOf(identity.name, peerId)) return identity;
+    throw certificateRejection(leaf, `it identifies ${uriOf(identity)}, but node ${peerId} was dialed`);
+  }
+
+  /**
+   * Whether the current policy still accepts an open connection. Expiry is checked only in handshakes and
+   * never closes a connection.
+   */
+  isStillTrusted(socket: TLSSocket): boolean {
+    const { rules, clients } = this.policy;
+    const leaf = this.certificateOf(socket);
+    if (leaf === undefined) return clients === 'none';
+    try {
+      const chain = this.chainOf(leaf);
+      verifyCertificate(leaf, rules, chain);
+      return chain.isTrusted;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Cached, because on Node 20 a client gets the server's certificate only once: each later call returns the
+   * next one in the chain.
+   */
+  private certificateOf(socket: TLSSocket): X509Certificate | undefined {
+    const certificate = this.certificates.get(socket) ?? socket.getPeerX509Certificate();
+    if (certificate !== undefined) this.certificates.set(socket, certificate);
+    return certificate;
+  }
+
+  private verifyClientCertificate(socket: TLSSocket, leaf: X509Certificate): Identity {
+    if (!socket.authorized) throw certificateRejection(leaf, describeVerifyError(socket));
+    return verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf));
+  }
+
+  /** Throws `IDENTITY` unless the chain ends at a CA that is trusted and valid at this moment. */
+  private validChainOf(leaf: X509Certificate): Chain {
+    const chain = this.chainOf(leaf);
+    // The trusted CAs may have changed since the handshake started.
+    if (!chain.isTrusted) throw certificateRejection(leaf, notTrusted);
+    if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
+    throw certificateRejection(leaf, 'the trusted CA above it has expired or is not valid yet');
+  }
+
+  /** Includes the CAs of the CA file: a peer must not escape the deny list by leaving one out. */
+  private chainOf(leaf: X509Certificate): Chain {
+    return buildPeerChain(leaf, this.policy.credentials.cas);
+  }
+}
+
+function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identity): void {
+  if (kind !== 'node') throw certificateRejection(leaf, 'members must present a node certificate');
+  const version = socket.getProtocol();
+  if (version !== memberVersion)
+    throw certificateRejection(leaf, `members must use ${memberVersion}, not ${version}`);
+  if (socket.alpnProtocol === protocols.member) return;
+  throw certificateRejection(leaf, `members must use ${protocols.member}, not ${socket.alpnProtocol}`);
+}
+
+/**
+ * Describes the verification error. On a server, `authorizationError` is a code string despite its declared
+ * type.
+ */
+function describeVerifyError({ authorizationError: found }: TLSSocket): string {
+  const code = found instanceof Error ? found.message : String(found);
+  return chainFaultOf(code);
+}

@@ -1,0 +1,375 @@
+// Declares the frames that a node sends to clients: responses, notifications and stream frames. A response
+// starts with the `requestId` of its request.
+
+import type { Outcome } from '../../base/errors.js';
+import {
+  arrayOf,
+  ascii,
+  boolean,
+  bytes,
+  byteString,
+  clusterId,
+  clusterIdOrEmpty,
+  count,
+  key,
+  listOf,
+  message,
+  nested,
+  nodeId,
+  optional,
+  positive,
+  row,
+  uint,
+  enumOf,
+  type ValuesOf,
+} from '../fields.js';
+import { kvLimits } from '../../kv/commands.js';
+import { withFastPath, frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { memberRole } from '../commands/members.js';
+import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
+import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
+import { nodeHealth, nodeStatus } from './status.js';
+
+const requestId = count;
+
+const memberFields = {
+  nodeId,
+  /** host:port that clients and peers use. */
+  address: ascii(fieldLimits.addressLengthMax),
+};
+export type Member = ValuesOf<typeof memberFields>;
+
+const leadership = {
+  leaderId: optional(nodeId),
+  term: count,
+  /**
+   * The sender's latest cluster time, used as the creation time of session ids. Only the leader's is current.
+   */
+  clusterTimeMs: count,
+};
+
+const serverHello = hello(
+  1,
+  {
+    /** The cluster's format level, as applied on this node. */
+    formatLevel: count,
+    clusterId: clusterIdOrEmpty,
+    nodeId,
+    members: listOf(row('member', memberFields), fieldLimits.membersMax),
+    ...leadership,
+  },
+  {
+    /** The clusters that this one was restored from. A client of one of them resets its state. */
+    earlierIds: arrayOf(clusterId, fieldLimits.earlierClustersMax),
+    /** Sent with `earlierIds`, as applied on this node. It orders two restores of the same cluster. */
+    compactedRevision: optional(count),
+  },
+);
+export type ServerHello = FrameOf<typeof serverHello>;
+
+/**
+ * The leader known to this node, pushed on every change. `why` explains a missing leader and is otherwise
+ * empty.
+ */
+const leader = frame(2, 'leader', { ...leadership, why: message });
+export type LeaderNotice = FrameOf<typeof leader>;
+
+/** A request that failed. */
+const error = frame(3, 'error', {
+  requestId,
+  /** May be a code that this version does not know. */
+  code: ascii(fieldLimits.codeLengthMax),
+  message,
+  outcome: enumOf<Outcome>({ none: 0, unknown: 1, applied: 2 }),
+});
+export type ErrorResponse = FrameOf<typeof error>;
+
+const writeCodes = { OK: 0, CONFLICT: 1 } as const;
+const writeCode = enumOf(writeCodes);
+const optionalRecord = optional(nested(keyRecord));
+
+/**
+ * Added to a write's response if the write named its session by id, the session has a slot, and the client's
+ * hello shows that it supports slots.
+ */
+const slotOfSession = {
+  sessionSlot: nested(
+    row('sessionSlot', {
+      slot: uint(kvLimits.sessionsMax - 1),
+      epochIndex: count,
+      epochPosition: uint(entryLimits.commandsMax - 1),
+    }),
+  ),
+};
+
+/** The response to a write with the code OK or CONFLICT. Other codes are sent as `ErrorResponse`. */
+const written = withFastPath(
+  extended(
+    frame(4, 'written', {
+      requestId,
+      code: writeCode,
+      revision: count,
+      /** Keys deleted. */
+      count,
+      /** For a CONFLICT: the key's record when the condition was evaluated. */
+      current: optionalRecord,
+    }),
+    slotOfSession,
+  ),
+  (into, given) => {
+    into.uint(given.requestId);
+    into.uint(writeCodes[given.code]);
+    into.uint(given.revision);
+    into.uint(given.count);
+    writeRecord(into, given.current);
+  },
+  (from) => ({
+    kind: 'written' as const,
+    requestId: from.uint(),
+    code: from.uint(writeCodes.CONFLICT) === writeCodes.OK ? ('OK' as const) : ('CONFLICT' as const),
+    revision: from.uint(),
+    count: from.uint(),
+    current: readRecord(from),
+  }),
+  ({ sessionSlot }) => sessionSlot === undefined,
+);
+export type WriteResponse = FrameOf<typeof written>;
+
+const got = withFastPath(
+  frame(5, 'got', {
+    requestId,
+    /** The store's revision that was read. */
+    revision: count,
+    record: optionalRecord,
+  }),
+  (into, { requestId: id, revision, record }) => {
+    into.uint(id);
+    into.uint(revision);
+    writeRecord(into, record);
+  },
+  (from) => ({
+    kind: 'got' as const,
+    requestId: from.uint(),
+    revision: from.uint(),
+    record: readRecord(from),
+  }),
+);
+export type GetResponse = FrameOf<typeof got>;
+
+const page = frame(6, 'page', {
+  requestId,
+  revision: count,
+  records: listOf(keyRecord, wireLimits.pageRecordsMax),
+  /** The range has more records. Continue after the last key, at the same revision. */
+  more: boolean,
+});
+export type RangeResponse = FrameOf<typeof page>;
+
+const counted = frame(7, 'counted', { requestId, revision: count, count });
+export type CountResponse = FrameOf<typeof counted>;
+
+const status = extended(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
+  /** Only for clients that know `healthLevel`. */
+  health: nested(nodeHealth),
+});
+export type StatusResponse = FrameOf<typeof status>;
+
+const pong = frame(9, 'pong', { requestId });
+export type PongResponse = FrameOf<typeof pong>;
+
+const streamData = withFastPath(
+  frame(10, 'streamData', {
+    requestId,
+    /** Starts at 1 and increases by one with each frame of the stream. */
+    sequence: positive,
+    /** Never empty, because an empty frame would bypass flow control. */
+    payload: bytes(wireLimits.streamPayloadBytesMax, 1),
+  }),
+  (into, { requestId: streamId, sequence, payload }) => {
+    into.uint(streamId);
+    into.uint(sequence);
+    into.binary(payload);
+  },
+  (from) => ({
+    kind: 'streamData' as const,
+    requestId: from.uint(),
+    sequence: from.uint(Number.MAX_SAFE_INTEGER, 1),
+    payload: from.binary(wireLimits.streamPayloadBytesMax, 1),
+  }),
+);
+export type StreamData = FrameOf<typeof streamData>;
+
+/** The last frame of a stream, also of one that could not be opened. Needs no credit. */
+const streamEnd = frame(11, 'streamEnd', {
+  requestId,
+  /** `OK` or an error code, possibly one that this version does not know. */
+  code: ascii(fieldLimits.codeLengthMax),
+  message,
+});
+export type StreamEnd = FrameOf<typeof streamEnd>;
+
+/** The format upgrade has been applied on the responding node. */
+const formatRaised = frame(12, 'formatRaised', { requestId, formatLevel: count });
+export type FormatRaisedResponse = FrameOf<typeof formatRaised>;
+
+const stepResult = {
+  /** The number of keys deleted. */
+  count,
+  /** The range has further keys. */
+  more: boolean,
+  records: listOf(keyRecord, kvLimits.commandKeysMax),
+};
+
+/** The response to a transaction, whether it writes or only reads. */
+const transacted = withFastPath(
+  extended(
+    frame(13, 'transacted', {
+      requestId,
+      revision: count,
+      /**
+       * One byte for each transaction evaluated, including nested ones: 1 if all its compares held, else 0.
+       */
+      path: byteString(kvLimits.transactionsMax, 1),
+      /** The results of the executed steps other than puts, in order. */
+      results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
+    }),
+    slotOfSession,
+  ),
+  (into, { requestId: id, revision, path }) => {
+    into.uint(id);
+    into.uint(revision);
+    into.byteString(path);
+    into.array(0);
+  },
+  (from) => {
+    const found = {
+      kind: 'transacted' as const,
+      requestId: from.uint(),
+      revision: from.uint(),
+      path: from.byteString(kvLimits.transactionsMax, 1),
+      results: [],
+    };
+    if (from.array() !== 0) from.fallBack();
+    return found;
+  },
+  // The fast path covers only transactions without step results.
+  ({ results, sessionSlot }) => results.length === 0 && sessionSlot === undefined,
+);
+export type TransactionResponse = FrameOf<typeof transacted>;
+
+/** One page of changes, of one key or of many. */
+const changed = frame(14, 'changed', {
+  requestId,
+  /** If `more` is false, all changes through this revision have been returned. */
+  revision: count,
+  changes: listOf(changeRecord, wireLimits.pageRecordsMax),
+  more: boolean,
+});
+export type ChangesResponse = FrameOf<typeof changed>;
+
+/** The revision that was current at the requested time. */
+const dated = frame(15, 'dated', { requestId, revision: count });
+export type RevisionAtResponse = FrameOf<typeof dated>;
+
+const leaseFields = {
+  leaseId: positive,
+  ttlMs: count,
+  /** The remaining TTL unless the lease is renewed, as applied on the responding node. */
+  remainingMs: count,
+  /** How many keys it has. */
+  keyCount: count,
+};
+export type LeaseSummary = ValuesOf<typeof leaseFields>;
+
+/** One page of leases. */
+const leases = frame(16, 'leases', {
+  requestId,
+  leases: listOf(row('lease', leaseFields), wireLimits.pageRecordsMax),
+  more: boolean,
+});
+export type LeasesResponse = FrameOf<typeof leases>;
+
+/** One page of the keys of a lease. */
+const leaseKeys = frame(17, 'leaseKeys', {
+  requestId,
+  ...leaseFields,
+  keys: listOf(row('key', { key }), wireLimits.pageRecordsMax),
+  more: boolean,
+});
+export type LeaseKeysResponse = FrameOf<typeof leaseKeys>;
+
+const memberSummaryFields = {
+  nodeId,
+  address: ascii(fieldLimits.addressLengthMax),
+  role: memberRole,
+  isLeader: boolean,
+  /** The member's replication lag in entries. */
+  entriesBehind: count,
+  /** A warning about the member, or what it is waiting for; empty if it is healthy. */
+  trouble: message,
+};
+export type MemberSummary = ValuesOf<typeof memberSummaryFields>;
+
+const members = frame(18, 'members', {
+  requestId,
+  members: listOf(row('member', memberSummaryFields), fieldLimits.membersMax),
+});
+export type MembersResponse = FrameOf<typeof members>;
+
+/** The membership change is committed, and applied on the responding node. */
+const memberChanged = frame(19, 'memberChanged', { requestId });
+export type MemberChangedResponse = FrameOf<typeof memberChanged>;
+
+/** The joining node has been added as a member. */
+const joined = frame(20, 'joined', {
+  requestId,
+  publicKey: bytes(32, 32),
+  /** Encrypted with a key that only the joining node and the leader can derive. */
+  sealed: bytes(4 * entryLimits.formationBytesMax, 28),
+});
+export type JoinResponse = FrameOf<typeof joined>;
+
+export type ServerFrame =
+  | ServerHello
+  | LeaderNotice
+  | ErrorResponse
+  | WriteResponse
+  | GetResponse
+  | RangeResponse
+  | CountResponse
+  | StatusResponse
+  | PongResponse
+  | StreamData
+  | StreamEnd
+  | FormatRaisedResponse
+  | TransactionResponse
+  | ChangesResponse
+  | RevisionAtResponse
+  | LeasesResponse
+  | LeaseKeysResponse
+  | MembersResponse
+  | MemberChangedResponse
+  | JoinResponse;
+
+export const serverFrames = {
+  hello: serverHello,
+  leader,
+  error,
+  written,
+  got,
+  page,
+  counted,
+  status,
+  pong,
+  streamData,
+  streamEnd,
+  formatRaised,
+  transacted,
+  changed,
+  dated,
+  leases,
+  leaseKeys,
+  members,
+  memberChanged,
+  joined,
+} as const satisfies FrameTable<ServerFrame>;

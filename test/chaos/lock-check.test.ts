@@ -1,0 +1,52 @@
+// The lock check of a chaos run.
+
+import { describe, expect, it } from 'vitest';
+import { checkLockRecords, lockRevisionBounds, type LockRecord } from '../../src/chaos/lock-check.js';
+
+const held = (c: string, token: number, from: number, until: number, released = true): LockRecord => {
+  return {
+    kind: 'held',
+    c,
+    token,
+    from: from * 1e6,
+    until: until * 1e6,
+    tries: 1,
+    released,
+    isElected: false,
+  };
+};
+const write = (c: string, token: number, rev: number): LockRecord => {
+  return { kind: 'write', c, token, out: 'ok', rev };
+};
+const sound: readonly LockRecord[] = [
+  held('a', 10, 100, 200),
+  write('a', 10, 11),
+  { kind: 'missed', c: 'c', tries: 2 },
+  held('b', 13, 210, 300, false),
+  write('b', 13, 14),
+  { kind: 'write', c: 'a', token: 10, out: 'fail' },
+  { kind: 'write', c: 'b', token: 13, out: 'unknown' },
+];
+
+describe('the lock check', () => {
+  it('accepts holders that do not overlap and write only while they hold the lock', () => {
+    expect(checkLockRecords(sound)).toEqual({ problems: [], times: 2, terms: 0, writes: 2, refused: 1 });
+    expect(lockRevisionBounds(sound)).toEqual({ least: 5, most: 11 });
+  });
+
+  it('checks elected leaders together with lock holders', () => {
+    const term = { ...held('c', 15, 250, 400), isElected: true };
+    expect(checkLockRecords([...sound, term])).toMatchObject({
+      terms: 1,
+      problems: [expect.stringMatching(/^c acquired/)],
+    });
+  });
+
+  it('reports overlapping holders and writes with a stale token', () => {
+    const { problems } = checkLockRecords([...sound, held('c', 12, 150, 160), write('a', 10, 15)]);
+    expect(problems).toEqual([
+      'c acquired the lock with token 12 while a held it for another 50 ms',
+      'a wrote revision 15 with stale token 10, after a write with token 13',
+    ]);
+  });
+});

@@ -1,0 +1,52 @@
+// Extracts the examples from documentation pages verbatim, and compiles them as a user would.
+
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import ts from 'typescript';
+
+export const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The fenced code blocks of a page in the given language. */
+export function blocksOf(page: string, language: string): string[] {
+  const pattern = new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm');
+  return [...page.matchAll(pattern)].map((match) => match[1] ?? '');
+}
+
+/** The compiler errors of programs that use the package, under the settings given in the README. */
+export function compileErrorsOf(examples: readonly string[]): string[] {
+  const options: ts.CompilerOptions = {
+    strict: true,
+    target: ts.ScriptTarget.ES2022,
+    module: ts.ModuleKind.NodeNext,
+    types: ['node'],
+    noEmit: true,
+    // Check the package's declarations too, since a user's compiler may do so.
+    skipLibCheck: false,
+  };
+  const sources = new Map(
+    examples.map((text, index) => [join(root, `test/e2e/example-of-page-${index}.ts`), text]),
+  );
+  const host = ts.createCompilerHost(options);
+  const { getSourceFile, fileExists } = host;
+  host.fileExists = (file) => sources.has(file) || fileExists(file);
+  host.getSourceFile = (file, version, ...rest) => {
+    const text = sources.get(file);
+    return text === undefined
+      ? getSourceFile(file, version, ...rest)
+      : ts.createSourceFile(file, text, version);
+  };
+  return ts
+    .getPreEmitDiagnostics(ts.createProgram([...sources.keys()], options, host))
+    .filter(
+      ({ file }) => file === undefined || sources.has(file.fileName) || file.fileName.includes('/dist/'),
+    )
+    .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
+}
+
+/** The example with the endpoints of `kvorum dev` replaced by those of a cluster. */
+export function withEndpoints(example: string, endpoints: readonly string[]): string {
+  return endpoints.reduce(
+    (text, endpoint, index) => text.replaceAll(`127.0.0.1:740${index + 1}`, endpoint),
+    example,
+  );
+}

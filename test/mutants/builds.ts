@@ -1,0 +1,68 @@
+// Builds mutants in a temporary directory, which holds one copy of the unmutated build and one patched copy
+// per mutant. Nothing outside it is written, and it is always removed at the end.
+
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import ts from 'typescript';
+import { applyMutant, type Mutant } from './mutant.js';
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The text of a file under `src`. */
+export function readSource(file: string): string {
+  return readFileSync(join(root, 'src', file), 'utf8');
+}
+
+export class MutantBuilds {
+  readonly folder: string;
+  /** The directory of the unmutated build. */
+  readonly original: string;
+
+  /** Copies `dist`, which must be up to date with `src`. */
+  constructor() {
+    this.folder = mkdtempSync(join(tmpdir(), 'kvorum-mutants-'));
+    process.on('exit', () => this.remove());
+    this.original = join(this.folder, 'original');
+    mkdirSync(this.original);
+    // Lets the copies resolve the same dependencies as the original.
+    symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'));
+    writeFileSync(join(this.folder, 'package.json'), '{ "type": "module" }\n');
+    cpSync(join(root, 'dist'), this.original, {
+      recursive: true,
+      filter: (path) => !/\.(map|d\.ts)$/.test(path),
+    });
+  }
+
+  /** Builds the mutant and returns its directory. Throws `StaleMutantError`. */
+  make(mutant: Mutant): string {
+    const texts = applyMutant(mutant, readSource);
+    const directory = join(this.folder, mutant.id);
+    cpSync(this.original, directory, { recursive: true });
+    for (const [file, text] of texts) {
+      const path = join(directory, file.replace(/\.ts$/, '.js'));
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, transpile(file, text));
+    }
+    return directory;
+  }
+
+  /** Deletes a mutant's build. */
+  discard(mutant: Mutant): void {
+    rmSync(join(this.folder, mutant.id), { recursive: true, force: true });
+  }
+
+  remove(): void {
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+function transpile(fileName: string, text: string): string {
+  const compilerOptions = {
+    module: ts.ModuleKind.ESNext,
+    target: ts.ScriptTarget.ES2022,
+    verbatimModuleSyntax: true,
+  };
+  return ts.transpileModule(text, { fileName, compilerOptions }).outputText;
+}

@@ -1,0 +1,38 @@
+// Disk timing as derived from the queue of WAL writes.
+
+import { describe, expect, test } from 'vitest';
+import { PersistQueue } from '../../src/raft/persist-queue.js';
+
+describe('the disk', () => {
+  test('is not busy with a write that is queued after another', () => {
+    const writes = new PersistQueue(1);
+    expect(writes.busySinceMs).toBe(Infinity);
+    const first = writes.put(1, 1, 1_000);
+    const second = writes.put(1, 2, 1_100);
+    expect(writes.busySinceMs).toBe(1_000);
+    writes.complete(first, 4_000);
+    expect(writes.busySinceMs).toBe(4_000);
+    writes.complete(second, 4_500);
+    expect(writes.busySinceMs).toBe(Infinity);
+    expect(writes.slowestSync.recentMs(4_500)).toBe(3_000);
+  });
+
+  test('is not busy with a write that is queued after an internal WAL write', () => {
+    const writes = new PersistQueue(1);
+    const write = writes.put(1, 1, 1_000);
+    writes.noteInternalWrite(3_500);
+    expect(writes.busySinceMs).toBe(3_500);
+    writes.complete(write, 6_100);
+    expect(writes.slowestSync.recentMs(6_100)).toBe(2_600);
+  });
+
+  test('reports its slowest write of the last few seconds, and then forgets it', () => {
+    const writes = new PersistQueue(1);
+    writes.complete(writes.put(1, 1, 10_000), 12_000);
+    expect(writes.slowestSync.recentMs(16_000)).toBe(2_000);
+    for (const nowMs of [17_000, 18_000, 19_000]) writes.complete(writes.put(1, 1, nowMs), nowMs + 10);
+    expect(writes.slowestSync.recentMs(21_000)).toBe(2_000);
+    expect(writes.slowestSync.recentMs(23_000)).toBe(10);
+    expect(writes.slowestSync.recentMs(60_000)).toBe(0);
+  });
+});

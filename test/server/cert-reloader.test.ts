@@ -1,0 +1,186 @@
+// Reloading a node's certificate files. The node must keep running whatever happens to them.
+
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { fingerprintOf } from '../../src/certificates/verify.js';
+import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
+import type { NodeEvent } from '../../src/server/events.js';
+import { CertificateReloader } from '../../src/server/observability/cert-reloader.js';
+import { systemClock } from '../../src/server/platform.js';
+import type { TlsPolicy } from '../../src/transport/tls-policy.js';
+import { caOf, issued } from '../certificates/helpers.js';
+import { makeCa } from '../certificates/pki.js';
+
+const dayMs = 86_400_000;
+const folders: string[] = [];
+afterEach(() => {
+  for (const directory of folders.splice(0)) rmSync(directory, { recursive: true, force: true });
+});
+
+/**
+ * The certificate files of n1 and their reloader, which polls when `look` is called. `meanwhile` runs during
+ * startup, after the files were read.
+ */
+function watched(meanwhile = (_certs: string): void => undefined): {
+  certs: string;
+  told: NodeEvent['kind'][];
+  used: () => number;
+  /** The deny list in use. */
+  denied: readonly string[];
+  look: () => void;
+  own: CertificateReloader;
+  /** Sets the clock to this many days before the certificate expires, and polls. */
+  leave: (days: number) => void;
+} {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-own-'));
+  folders.push(directory);
+  const certs = join(directory, 'certs');
+  mkdirSync(certs);
+  const { ca, cert, key } = issued(
+    makeCa('root', { during: { fromMs: 0, toMs: Date.now() + 999 * dayMs } }),
+    'node/n1',
+    {
+      during: { fromMs: 0, toMs: Date.now() + 100 * dayMs },
+    },
+  );
+  for (const [name, text] of Object.entries({ 'ca.crt': ca, 'node-n1.crt': cert, 'node-n1.key': key })) {
+    writeFileSync(join(certs, name), text);
+  }
+  const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
+  const load = (): ReturnType<typeof loadTlsPolicy> => loadTlsPolicy(tls, 'n1', Date.now(), undefined);
+  const told: NodeEvent['kind'][] = [];
+  let look = (): void => undefined;
+  let used = 0;
+  let wallMs = Date.now();
+  const denied: string[] = [];
+  const options = {
+    clock: { ...systemClock, wallMs: () => wallMs },
+    timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
+    report: ({ kind }: NodeEvent) => void told.push(kind),
+    load,
+    loadDenied: () => loadDenied(tls, 'n1'),
+    version: () => versionOf(tls, 'n1'),
+    use: (policy: TlsPolicy) => {
+      used++;
+      denied.splice(0, Infinity, ...policy.rules.denied);
+    },
+  };
+  const [version, proofs] = [options.version(), load()];
+  meanwhile(certs);
+  const own = new CertificateReloader(options as never, proofs, version);
+  expect(own.trouble).toBe('');
+  const leave = (days: number): void => {
+    wallMs += own.leftMs - days * dayMs;
+    look();
+  };
+  return { leave, certs, told, used: () => used, denied, look: () => look(), own };
+}
+
+test('inaccessible files change nothing, and are reported once', () => {
+  const { certs, told, look } = watched();
+  look();
+  expect(told).toEqual([]);
+  // As if the directory's owner had changed.
+  renameSync(certs, `${certs}.old`);
+  symlinkSync(certs, certs);
+  look();
+  look();
+  expect(told).toEqual(['certificatesRefused']);
+  rmSync(certs);
+  renameSync(`${certs}.old`, certs);
+  look();
+  expect(told).toEqual(['certificatesRefused', 'certificatesRead']);
+});
+
+test('a half-written file is not used by any part of the node', () => {
+  const { certs, told, used, look } = watched();
+  appendFileSync(join(certs, 'node-n1.crt'), '-----BEGIN CERTIFICATE-----\nMIIBxT');
+  look();
+  expect(told).toEqual(['certificatesRefused']);
+  expect(used()).toBe(0);
+});
+
+test('a change during startup is picked up', () => {
+  const { told, look } = watched((certs) => writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'));
+  look();
+  expect(told).toEqual(['certificatesRead']);
+});
+
+test('an unreadable deny list is not treated as empty', () => {
+  const { certs, told, used, look } = watched();
+  writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost');
+  look();
+  rmSync(join(certs, 'denied'));
+  symlinkSync('nowhere', join(certs, 'denied'));
+  look();
+  expect(told).toEqual(['certificatesRead', 'certificatesRefused']);
+  expect(used()).toBe(1);
+});
+
+test('the deny list takes effect even if other files are broken, and no extra client is admitted', () => {
+  const { certs, told, denied, look } = watched();
+  const [first, second] = ['kvorum://shop/user/first', 'kvorum://shop/user/second'];
+  writeFileSync(join(certs, 'denied'), first);
+  look();
+  writeFileSync(join(certs, 'node-n1.key'), 'no key');
+  writeFileSync(join(certs, 'denied'), second);
+  look();
+  expect(told).toEqual(['certificatesRead', 'certificatesRefused']);
+  expect(denied).toEqual([first, second]);
+  writeFileSync(join(certs, 'denied'), 'nobody');
+  look();
+  expect(denied).toEqual([first, second]);
+});
+
+test('the certificate of another node is rejected, with advice that works', () => {
+  const { certs } = watched();
+  for (const end of ['crt', 'key'])
+    copyFileSync(join(certs, `node-n1.${end}`), join(certs, `node-n2.${end}`));
+  const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
+  // While the file exists, `kvorum cert node` refuses to issue another, and `renew` refuses to sign this one.
+  const message =
+    /node-n2.crt belongs to kvorum:\/\/shop\/node\/n1, but this is node n2: .*remove the file and its key/;
+  expect(() => loadTlsPolicy(tls, 'n2', Date.now(), undefined)).toThrow(message);
+});
+
+test('the trusted CAs have distinct labels in the metrics', () => {
+  const { certs, own, look } = watched();
+  const before = own.authorities.map(({ label }) => label);
+  const next = caOf();
+  appendFileSync(join(certs, 'ca.crt'), next.pem);
+  look();
+  expect(own.authorities.map(({ label }) => label)).toEqual([...before, fingerprintOf(next.certificate)]);
+  expect(own.authorities[1]?.leftMs).toBeGreaterThan(29 * dayMs);
+});
+
+test('the log warns once at 30, 7 and 1 days before expiry, and the status during the last week', () => {
+  const { told, own, leave } = watched();
+  const ends = (days: string): string => `the certificate of this node expires in ${days} days`;
+  for (const [days, isWarned, trouble] of [
+    [30.1, false, ''],
+    [30, true, ''],
+    [7.1, false, ''],
+    [7, true, ends('7.0')],
+    [1.1, false, ends('1.1')],
+    [1, true, ends('1.0')],
+    [-0.1, false, 'the certificate of this node has expired: run kvorum cert renew'],
+  ] as const) {
+    leave(days);
+    expect([days, told.splice(0), own.trouble]).toEqual([days, isWarned ? ['certificateEnds'] : [], trouble]);
+  }
+  // The warnings restart after a reload.
+  own.read();
+  leave(30);
+  expect(told).toEqual(['certificatesRead', 'certificateEnds']);
+});

@@ -1,0 +1,226 @@
+// Recovery from disk corruption: which members must report, which process of a peer is current, and when the
+// member votes again.
+
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { RepairGate, repairRequestIds } from '../../src/server/replica/repair-gate.js';
+import type { LoopInput } from '../../src/server/replica/loop.js';
+import { Incarnations } from '../../src/server/peers/incarnations.js';
+import { RecoveryRule } from '../../src/server/lifecycle/recovery-rule.js';
+
+const three = ['n1', 'n2', 'n3'];
+const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
+
+describe('a member that recovers', () => {
+  test('waits for every other member, and starts in the highest reported term', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n2', voters: () => [three] });
+    expect(recovering.missing).toEqual(['n1', 'n3']);
+    expect(recovering.record({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', floor: 9 });
+  });
+
+  test('as a learner waits for a majority, of which one knows who was elected', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
+    // It is meant to replace n2, which is lost.
+    expect(recovering.record({ nodeId: 'n1', currentTerm: 5 })).toEqual({
+      kind: 'wait',
+      missing: ['n2', 'n3'],
+    });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', floor: 5 });
+    const late = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
+    late.record({ nodeId: 'n1', currentTerm: 5 });
+    expect(late.record({ nodeId: 'n3', currentTerm: 4, catchingUp: true }).kind).toBe('wait');
+    const joining = new RecoveryRule({ nodeId: 'n4', voters: () => [three, ['n1', 'n3', 'n4', 'n5']] });
+    joining.record({ nodeId: 'n1', currentTerm: 5 });
+    expect(joining.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'wait', missing: ['n5'] });
+    expect(joining.record({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 6 });
+  });
+
+  test('counts no member twice, and ignores itself and non-members', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
+    for (const nodeId of ['n2', 'n2', 'n1', 'stranger', 'n3', 'n4']) {
+      expect(recovering.record({ nodeId, currentTerm: 3 }).kind).toBe('wait');
+    }
+    expect(recovering.record({ nodeId: 'n5', currentTerm: 3 }).kind).toBe('rebuild');
+  });
+
+  test('proceeds alongside other recovering members, as long as a majority knows its terms', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
+    recovering.record({ nodeId: 'n2', currentTerm: undefined });
+    recovering.record({ nodeId: 'n3', currentTerm: 5 });
+    recovering.record({ nodeId: 'n4', currentTerm: 6 });
+    expect(recovering.record({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', floor: 6 });
+    expect(recovering.damaged).toEqual(['n2']);
+  });
+
+  test('needs half of an even number of members, since one of two knows whom they elected', () => {
+    const two = new RecoveryRule({ nodeId: 'n1', voters: () => [three, ['n1', 'n3']] });
+    two.record({ nodeId: 'n2', currentTerm: 7 });
+    expect(two.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
+    const four = new RecoveryRule({ nodeId: 'n1', voters: () => [['n1', 'n2', 'n3', 'n4']] });
+    four.record({ nodeId: 'n2', currentTerm: undefined });
+    four.record({ nodeId: 'n3', currentTerm: undefined });
+    expect(four.record({ nodeId: 'n4', currentTerm: 6 })).toEqual({ kind: 'wait', missing: [] });
+    expect(four.record({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', floor: 6 });
+  });
+
+  test('waits until a majority knows its terms', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
+    recovering.record({ nodeId: 'n2', currentTerm: 7 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: undefined })).toEqual({
+      kind: 'wait',
+      missing: [],
+    });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
+  });
+
+  test('never forgets a reported term, whatever the member reports later', () => {
+    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
+    recovering.record({ nodeId: 'n2', currentTerm: 8 });
+    recovering.record({ nodeId: 'n2', currentTerm: undefined });
+    recovering.record({ nodeId: 'n2', currentTerm: 3 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', floor: 8 });
+  });
+
+  test('never starts below a term in which its vote may have elected a leader', () => {
+    // Members and their terms on disk. `voters` elected a leader in `term` with n1's vote.
+    const world = fc.record({
+      members: fc.constantFrom(2, 3, 4, 5, 6, 7),
+      term: fc.integer({ min: 1, max: 20 }),
+      terms: fc.array(fc.integer({ min: 1, max: 25 }), { minLength: 6, maxLength: 6 }),
+      damaged: fc.array(fc.boolean(), { minLength: 6, maxLength: 6 }),
+      order: fc.array(fc.nat(), { minLength: 6, maxLength: 6 }),
+    });
+    fc.assert(
+      fc.property(world, ({ members, term, terms, damaged, order }) => {
+        const memberIds = Array.from({ length: members }, (_, i) => `n${i + 1}`);
+        const others = memberIds.slice(1);
+        const votersNeeded = Math.floor(members / 2);
+        const byOrder = others.map((_, i) => i).sort((a, b) => (order[a] ?? 0) - (order[b] ?? 0));
+        const voters = new Set(byOrder.slice(0, votersNeeded));
+        const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [memberIds] });
+        let floor: number | undefined;
+        others.forEach((nodeId, i) => {
+          // Each voter has that term or a later one on disk, unless it lost its data.
+          const own = Math.max(terms[i] ?? 1, voters.has(i) ? term : 0);
+          const step = recovering.record({ nodeId, currentTerm: damaged[i] === true ? undefined : own });
+          if (step.kind === 'rebuild') floor = step.floor;
+        });
+        if (floor !== undefined) expect(floor).toBeGreaterThanOrEqual(term);
+      }),
+      { numRuns: 500 },
+    );
+  });
+});
+
+describe('the current process of a peer', () => {
+  const proved = (heard: Incarnations, letter: string, challengedAt = heard.challenge(), isDialed = false) =>
+    heard.proved('n2', letter, challengedAt, isDialed);
+
+  test('is the one that authenticated last, any number of times', () => {
+    const heard = new Incarnations();
+    expect(proved(heard, 'a')).toBe('newer');
+    expect(proved(heard, 'a')).toBe('known');
+    expect(proved(heard, 'b')).toBe('newer');
+    expect(proved(heard, 'b')).toBe('known');
+    expect(heard.proved('n3', 'b', heard.challenge(), false)).toBe('newer');
+  });
+
+  test('is not one whose challenge predates the proof of another', () => {
+    const heard = new Incarnations();
+    const early = heard.challenge();
+    proved(heard, 'a');
+    proved(heard, 'b');
+    for (const isDialed of [false, true]) {
+      expect(proved(heard, 'a', early, isDialed)).toBe('late');
+      expect(proved(heard, 'never seen', early, isDialed)).toBe('late');
+    }
+    expect(proved(heard, 'b', early)).toBe('known');
+  });
+
+  test('is not a superseded one, unless it listens at the address of the member', () => {
+    const heard = new Incarnations();
+    proved(heard, 'original');
+    expect(proved(heard, 'copy')).toBe('newer');
+    expect(proved(heard, 'original')).toBe('twice');
+    expect(proved(heard, 'copy')).toBe('known');
+    expect(proved(heard, 'original', heard.challenge(), true)).toBe('newer');
+    expect(proved(heard, 'original')).toBe('known');
+    expect(proved(heard, 'copy')).toBe('twice');
+    expect(proved(heard, 'restarted')).toBe('newer');
+  });
+
+  test('retracts lost acknowledgements once', () => {
+    const heard = new Incarnations();
+    expect(heard.claimReset('n2', true)).toBe(false);
+    proved(heard, 'a');
+    expect(heard.claimReset('n2', false)).toBe(false);
+    proved(heard, 'b');
+    expect(heard.claimReset('n2', true)).toBe(true);
+    expect(heard.claimReset('n2', true)).toBe(false);
+    proved(heard, 'c');
+    expect(heard.claimReset('n2', true)).toBe(true);
+  });
+});
+
+describe('catching up', () => {
+  interface View {
+    leaderId: string | undefined;
+    appliedIndex: number;
+    durableIndex: number;
+  }
+
+  function bench(): { view: View; asked: number[]; catchUp: RepairGate; isOver: () => boolean } {
+    const view: View = { leaderId: undefined, appliedIndex: 0, durableIndex: 0 };
+    const asked: number[] = [];
+    let over = 0;
+    let told = 0;
+    const step = (input: LoopInput): undefined => {
+      if (input.kind === 'readIndex') asked.push(input.requestId);
+      // The core may be notified only after the fact is durable.
+      else if (input.kind === 'caughtUp' && over === 1) told++;
+      else expect.unreachable(input.kind);
+    };
+    const catchUp = new RepairGate({ raft: view, loop: { step } }, 100, () => over++);
+    return { view, asked, catchUp, isOver: () => over === 1 && told === 1 };
+  }
+
+  test('ends when the commit index of a leader is applied and durable locally', () => {
+    const { view, asked, catchUp, isOver } = bench();
+    catchUp.check();
+    expect(asked).toEqual([]);
+    view.leaderId = 'n1';
+    catchUp.check();
+    catchUp.check();
+    expect(asked).toEqual([repairRequestIds + 101]);
+    catchUp.confirm([{ requestId: repairRequestIds + 101, readIndex: 50 }]);
+    catchUp.check();
+    expect(isOver()).toBe(false);
+    view.appliedIndex = 50;
+    view.durableIndex = 49;
+    catchUp.check();
+    expect(isOver()).toBe(false);
+    view.durableIndex = 50;
+    catchUp.check();
+    catchUp.check();
+    expect(isOver()).toBe(true);
+  });
+
+  test('retries a failed request, and ignores responses to earlier ones', () => {
+    const { view, asked, catchUp, isOver } = bench();
+    view.leaderId = 'n1';
+    catchUp.check();
+    catchUp.fail([7]);
+    catchUp.check();
+    expect(asked).toHaveLength(1);
+    catchUp.fail(asked);
+    catchUp.check();
+    expect(asked).toHaveLength(2);
+    catchUp.confirm([{ requestId: asked[0] ?? 0, readIndex: 0 }]);
+    catchUp.check();
+    expect(isOver()).toBe(false);
+    catchUp.confirm([{ requestId: asked[1] ?? 0, readIndex: 0 }]);
+    catchUp.check();
+    expect(isOver()).toBe(true);
+  });
+});

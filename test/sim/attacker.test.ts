@@ -1,0 +1,119 @@
+// Tests the attacker checker with misbehaving nodes, and a real cluster with an attacker.
+
+import { describe, expect, it } from 'vitest';
+import type { Input } from '../../src/raft/io.js';
+import { AttackerChecker } from '../../src/sim/checkers/raft/attacker.js';
+import { Violations } from '../../src/sim/checkers/violations.js';
+import type { Fault } from '../../src/sim/plan/faults.js';
+import { runSimulation } from '../../src/sim/run/simulator.js';
+import { forge, forgeries } from '../../src/sim/world/attacker/forgeries.js';
+import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
+import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
+import { planWith } from './regressions.js';
+
+const clusterId = 'c'.repeat(32);
+const members = ['n1', 'n2', 'n3'].map((nodeId, i) => ({
+  nodeId,
+  address: `${nodeId}:1`,
+  instanceId: String(i).repeat(32),
+}));
+
+function checkerAfter(talk: (checker: AttackerChecker) => void): string[] {
+  const violations = new Violations(() => 0);
+  const checker = new AttackerChecker(violations, 'stranger', (nodeId) => nodeId !== 'empty');
+  checker.recordSecrets({
+    kind: 'formation',
+    formation: encodeBootstrap({ clusterId, members, formatLevel: 1 }),
+    secret: new Uint8Array(32).fill(9),
+    formatLevel: 1,
+    echoes: [],
+  });
+  checker.eventBegins();
+  talk(checker);
+  return violations.list.map(({ id, message }) => `${id}: ${message}`);
+}
+
+describe('a node contacted by an attacker', () => {
+  const down: Input = { kind: 'peerDown', now: 0, peer: 'n2' };
+
+  it('may reject it, and handle its own links normally', () => {
+    const found = checkerAfter((checker) => {
+      checker.heard('stranger', 'n1');
+      checker.sentToAttacker('n1', { kind: 'refusal', code: 'noMember', message: 'n9 is not a member' });
+      checker.closed('n1', 'stranger', 'no proof');
+      checker.stepped('n1', { kind: 'timeout', now: 0 });
+      checker.stepped('n2', down);
+      checker.eventBegins();
+      checker.closed('n1', 'n2', 'a link that broke');
+      checker.stepped('n1', down);
+    });
+    expect(found).toEqual([]);
+  });
+
+  it('may accept its rejection while it has no data', () => {
+    const found = checkerAfter((checker) => {
+      checker.heard('stranger', 'empty');
+      checker.closed('empty', 'n2', 'the node has stopped');
+    });
+    expect(found).toEqual([]);
+  });
+
+  it('must not let it affect another link or Raft', () => {
+    const found = checkerAfter((checker) => {
+      checker.heard('stranger', 'n1');
+      checker.closed('n1', 'n2', 'replaced');
+      checker.stepped('n1', down);
+    });
+    expect(found).toEqual([
+      expect.stringContaining('closed its link with n2'),
+      expect.stringContaining('Raft received peerDown'),
+    ]);
+  });
+
+  it('must not reveal what only members know', () => {
+    const proof = { incarnation: 'a'.repeat(32), formatLevel: 1, currentTerm: 3, catchingUp: false };
+    const found = checkerAfter((checker) => {
+      checker.sentToAttacker('n1', { kind: 'refusal', code: 'IDENTITY', message: `this is ${clusterId}` });
+      checker.closed('n1', 'stranger', `no ${'1'.repeat(32)} in term 7`);
+      checker.sentToAttacker('n1', { kind: 'proof', ...proof, proof: new Uint8Array(32) });
+    });
+    expect(found).toEqual([
+      expect.stringContaining("the cluster's id"),
+      expect.stringContaining('the instance id of n2'),
+      expect.stringContaining('a term'),
+      expect.stringContaining('it sent a proof'),
+    ]);
+  });
+});
+
+it('every forged frame is a valid peer frame', () => {
+  for (const forgery of forgeries) {
+    for (let turn = 0; turn < 25; turn++) {
+      for (const frames of forge(forgery, { from: 'n1', to: 'n2', term: 9, turn })) {
+        const read = decodePeerFrames(encodePeerFrames(frames));
+        expect(read.map(({ kind }) => kind)).toEqual(frames.map(({ kind }) => kind));
+      }
+    }
+  }
+});
+
+it('a cluster is unaffected by an attacker that constantly dials and impersonates its members', () => {
+  const visits = Array.from({ length: 400 }, (_, i): Fault => {
+    const says = forgeries[i % forgeries.length] ?? 'refusal';
+    return { kind: 'visit', atMs: 20 * i, node: i % 3, name: `n${(i % 4) + 1}`, says };
+  });
+  const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
+  const faults: Fault[] = [
+    ...visits,
+    { kind: 'impostor', atMs: 2_500, untilMs: 7_000, node: 1, says: 'forgedProof' },
+    { kind: 'crash', atMs: 3_000, node: 1, downMs: 2_000, ...fates },
+  ];
+  const plan = planWith(
+    5,
+    faults.sort((a, b) => a.atMs - b.atMs),
+  );
+  const { violations, coverage } = runSimulation(plan);
+  expect(violations).toEqual([]);
+  expect(coverage['stranger refused']).toBeGreaterThan(50);
+  expect(coverage['stranger dialed']).toBeGreaterThan(1);
+});

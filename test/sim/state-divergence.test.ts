@@ -1,0 +1,136 @@
+// Tests state divergence that no record check can see. The nodes detect it, and the wrong one stops and is
+// rebuilt.
+
+import { describe, expect, it } from 'vitest';
+import type { NodeEvent } from '../../src/server/events.js';
+import type { Message } from '../../src/raft/messages.js';
+import type { LoopInput } from '../../src/server/replica/loop.js';
+import { World } from '../../src/sim/run/world.js';
+import type { Machine } from '../../src/sim/world/machine/machine.js';
+import { planWith } from './regressions.js';
+
+class Stage {
+  readonly world = new World(planWith(5, []), 'words');
+  private readonly seen: { readonly who: string; readonly event: NodeEvent }[] = [];
+
+  constructor() {
+    // One for all machines.
+    const context = this.world.machines[0]?.['context'] as { event(from: Machine, event: NodeEvent): void };
+    const { event } = context;
+    context.event = (from, told) => {
+      this.seen.push({ who: from.name, event: told });
+      event(from, told);
+    };
+  }
+
+  get leader(): Machine | undefined {
+    return this.world.machines.find(({ node }) => node?.raft?.role === 'leader');
+  }
+
+  /** Whether all machines have this value, and it is equal. */
+  isSame(figureOf: (machine: Machine) => unknown): boolean {
+    const figures = new Set(this.world.machines.map(figureOf));
+    return figures.size === 1 && !figures.has(undefined);
+  }
+
+  /** Runs events until `what` holds. Returns false if it does not within `forMs`. */
+  until(what: () => boolean, forMs = 20_000): boolean {
+    const { scheduler } = this.world;
+    const untilUs = scheduler.nowUs + forMs * 1_000;
+    while (!what()) if (this.world.step(untilUs) === undefined) return false;
+    return true;
+  }
+
+  told(kind: NodeEvent['kind']): { readonly who: string; readonly event: NodeEvent }[] {
+    return this.seen.filter(({ event }) => event.kind === kind);
+  }
+
+  /** Alters the node's state, so that its hash differs for every later entry. */
+  spoil({ node }: Machine): void {
+    const stateMachine = node?.stateMachine as unknown as { stateLow: number };
+    stateMachine.stateLow ^= 1;
+    const proposals = [{ kind: 'noop' as const, payload: new Uint8Array() }];
+    const leader = this.leader?.node as unknown as { replica: { loop: { step(input: LoopInput): void } } };
+    leader.replica.loop.step({ kind: 'propose', proposals });
+  }
+}
+
+describe('a member with a diverged state', () => {
+  it.each([
+    ['a follower', false],
+    ['the leader', true],
+  ])('%s stops, is rebuilt, and all agree again', (_, isLeader) => {
+    const stage = new Stage();
+    const { machines } = stage.world;
+    const atRest = (): boolean =>
+      stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);
+    expect(stage.until(atRest)).toBe(true);
+    stage.until(() => false, 3_000);
+    expect(stage.told('stateHashesDiffer')).toEqual([]);
+    const wrong = machines.find((machine) => (machine === stage.leader) === isLeader);
+    if (wrong === undefined) throw new Error('there is nobody to spoil');
+    stage.spoil(wrong);
+    expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
+    // The divergence is recorded for the next start before anything else happens, and the node stops serving.
+    expect(stage.told('nodeFailed')).toEqual([]);
+    expect(wrong.node?.raft?.role).toBe(isLeader ? 'leader' : 'follower');
+    let reason: string | undefined;
+    wrong.node?.readiness((description) => (reason = description));
+    expect(reason).toMatch(/^the node is stopping/);
+    expect(stage.until(() => stage.told('nodeFailed').length > 0)).toBe(true);
+    expect(stage.told('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
+    const alarmed = (): number => new Set(stage.told('stateHashesDiffer').map(({ who }) => who)).size;
+    expect(stage.until(() => alarmed() === 3)).toBe(true);
+    if (isLeader) expect(stage.leader, 'it has handed over').not.toBe(wrong);
+    expect(stage.until(() => stage.told('votesAgain').length > 0)).toBe(true);
+    expect(stage.told('votesAgain')).toMatchObject([{ who: wrong.name }]);
+    const isOver = (): boolean => machines.every(({ node }) => node?.status().difference === undefined);
+    expect(stage.until(() => atRest() && isOver())).toBe(true);
+    expect(stage.told('nodeFailed')).toHaveLength(1);
+  });
+
+  it('accepts no more writes if it leads and no peer takes over', () => {
+    const stage = new Stage();
+    expect(stage.until(() => (stage.leader?.node?.stateMachine?.appliedIndex ?? 0) > 1)).toBe(true);
+    const { leader: wrong } = stage;
+    if (wrong === undefined) throw new Error('there is no leader');
+    stage.spoil(wrong);
+    expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
+    const { replica, services } = wrong.node as unknown as {
+      services: { api: { checkWrite(command: object): unknown } };
+      replica: { raft: { state: { role: { transfer: unknown } } } };
+    };
+    // Raft does this when the transfer target does not respond in time.
+    replica.raft.state.role.transfer = undefined;
+    expect(wrong.node?.raft?.role).toBe('leader');
+    const operation = { kind: 'put', key: 'k', value: new Uint8Array() };
+    expect(services.api.checkWrite({ operation })).toMatchObject({ code: 'NOT_LEADER' });
+  });
+});
+
+describe('a member that gets one report of a conflicting history', () => {
+  it('keeps running, because it may be a bit flip', () => {
+    const stage = new Stage();
+    const hasBegun = (): boolean =>
+      stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);
+    expect(stage.until(hasBegun)).toBe(true);
+    stage.until(() => false, 1_000);
+    const { leader } = stage;
+    const follower = stage.world.machines.find((machine) => machine !== leader);
+    const { replica } = follower?.node as unknown as { replica: { receive(message: Message): void } };
+    const { currentTerm: term, commitIndex } = leader?.node?.raft ?? { currentTerm: 0, commitIndex: 0 };
+    replica.receive({
+      kind: 'appendEntries',
+      from: leader?.name ?? '',
+      to: follower?.name ?? '',
+      term,
+      prevLogIndex: commitIndex,
+      prevLogTerm: term - 1,
+      entries: [],
+      leaderCommit: commitIndex,
+    });
+    stage.until(() => false, 3_000);
+    expect(stage.told('nodeFailed')).toEqual([]);
+    expect(stage.isSame(({ node }) => node?.stateMachine?.stateHash)).toBe(true);
+  });
+});

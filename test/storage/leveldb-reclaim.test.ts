@@ -1,0 +1,92 @@
+// The space of deleted history returns to the file system, on real LevelDB.
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { mebibyte } from '../../src/base/settings.js';
+import { versionKey } from '../../src/kv/records/schema.js';
+import type { StoreOperation } from '../../src/kv/store.js';
+import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
+
+const valueBytes = mebibyte / 4;
+let directory: string;
+let store: LevelStore;
+
+beforeEach(async () => {
+  directory = join(mkdtempSync(join(tmpdir(), 'kvorum-reclaim-')), 'db');
+  store = await openLevelStore(directory);
+});
+
+afterEach(async () => {
+  await close();
+  rmSync(join(directory, '..'), { recursive: true, force: true });
+});
+
+const close = (): Promise<unknown> => new Promise((resolve) => store.close(resolve));
+const keysOf = (count: number): string[] => Array.from({ length: count }, (_, at) => versionKey(at + 1, 0));
+
+function write(operations: StoreOperation[]): Promise<void> {
+  return new Promise((resolve, reject) => {
+    store.writeBatch(operations, (error) => (error === undefined ? resolve() : reject(error)), true);
+  });
+}
+
+/** Ends with a restart, which moves the memtable into a table. */
+async function fill(keys: string[]): Promise<void> {
+  await write(keys.map((key) => ({ type: 'put', key, value: Buffer.alloc(valueBytes, key, 'latin1') })));
+  await restart();
+}
+
+async function restart(): Promise<void> {
+  await close();
+  store = await openLevelStore(directory);
+}
+
+const remove = (keys: string[]): Promise<void> => write(keys.map((key) => ({ type: 'delete', key })));
+
+async function settledMiB(): Promise<number> {
+  await store.reclaimer.idle();
+  await store.measure();
+  return Math.round(store.bytesOnDisk() / mebibyte);
+}
+
+test('a few large records are reclaimed by their bytes, and the records between them stay', async () => {
+  const keys = keysOf(160);
+  const kept = keys.filter((_, at) => at % 4 === 0);
+  await fill(keys);
+  await remove(keys.filter((key) => !kept.includes(key)));
+  expect(await settledMiB()).toBe(10);
+  expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(kept);
+  for (const key of kept)
+    expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
+});
+
+test('deletions add up over batches', async () => {
+  const keys = keysOf(48);
+  await fill(keys);
+  await remove(keys.slice(0, 24));
+  expect(await settledMiB()).toBe(12);
+  await remove(keys.slice(24));
+  expect(await settledMiB()).toBe(0);
+});
+
+test('a low disk reclaims less than is otherwise worth a compaction', async () => {
+  const keys = keysOf(16);
+  await fill(keys);
+  await remove(keys.slice(4));
+  expect(await settledMiB()).toBe(4);
+  store.reclaimSpace(10 * mebibyte);
+  expect(await settledMiB()).toBe(1);
+});
+
+test('a low disk reclaims what was deleted before a restart, unless that could fill it', async () => {
+  const keys = [...keysOf(8), ...keysOf(8).map((key) => `L/${key}`)];
+  await fill(keys);
+  await remove(keys);
+  await restart();
+  store.reclaimSpace(mebibyte);
+  expect(await settledMiB()).toBe(4);
+  store.reclaimSpace(100 * mebibyte);
+  expect(await settledMiB()).toBe(0);
+});
