@@ -97,7 +97,7 @@ describe('a backup', () => {
 
   test('is not compressed if its checksums are valid but its versions are not', async () => {
     const plain = backupOf([2, 1].map((at) => ({ kind: 'versions', versions: [put(at, 'k', 'v')] })));
-    await expect(packedOf(plain)).rejects.toThrow('1.0 comes after 2.0');
+    await expect(packedOf(plain)).rejects.toThrow('1.0 is out of order: it comes after 2.0');
   });
 
   test('is smaller when compressed, and decodes to the same data', async () => {

@@ -30,14 +30,20 @@ const sound: readonly LockRecord[] = [
 
 describe('the lock check', () => {
   it('accepts holders that do not overlap and write only while they hold the lock', () => {
-    expect(checkLockRecords(sound)).toEqual({ problems: [], times: 2, terms: 0, writes: 2, refused: 1 });
+    expect(checkLockRecords(sound)).toEqual({
+      problems: [],
+      acquisitions: 2,
+      elections: 0,
+      writes: 2,
+      refused: 1,
+    });
     expect(lockRevisionBounds(sound)).toEqual({ least: 5, most: 11 });
   });
 
   it('checks elected leaders together with lock holders', () => {
     const term = { ...held('c', 15, 250, 400), isElected: true };
     expect(checkLockRecords([...sound, term])).toMatchObject({
-      terms: 1,
+      elections: 1,
       problems: [expect.stringMatching(/^c acquired/)],
     });
   });

@@ -197,7 +197,7 @@ describe('arguments are checked before anything is sent', () => {
       expect(endpointsOf(secure, hasTls)).toEqual({ endpoints, isSecure: true });
     }
     expect(endpointsOf(endpoints, true)).toEqual({ endpoints, isSecure: true });
-    expect(() => endpointsOf(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* and tls is given/);
+    expect(() => endpointsOf(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* but tls is given/);
     expect(() => endpointsOf(['wss://a:1', 'ws://b:1'], false)).toThrow(/^endpoints\[1\] .* another one/);
     const wrong = [
       'localhost',

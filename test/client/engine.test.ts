@@ -471,7 +471,7 @@ describe('limits and giving up', () => {
     expect(eleventh.isDone).toBe(false);
     harness.world.run(0);
     expect(eleventh.verdict).toBe('OVERLOADED none');
-    expect(eleventh.error.message).toContain('10 requests');
+    expect(eleventh.error.message).toContain('10 pending requests');
     harness.world.run(100);
     expect(verdicts(calls.slice(0, 10))).toEqual(['OK']);
     const large = [harness.put('k', 'v'.repeat(900)), harness.put('k', 'v'.repeat(900))];

@@ -303,7 +303,7 @@ describe('certificates and keys', () => {
     ['a key without its first line', /^tls.key: the given value/, () => ({ ca: shop.pem, cert, key: bare })],
     [
       'one on a single line',
-      /^tls.key: what/,
+      /^tls.key: the given value/,
       () => ({ ca: shop.pem, cert, key: bare.replaceAll('\n', '') }),
     ],
     [

@@ -377,7 +377,7 @@ describe('the writer rejects', () => {
     expect(error.message).toContain(expected);
     expect(error.message).toContain(found);
     expect(errorOf(() => writer.takeEnd([otherRevision])).message).toMatch(
-      /has revision 14 .* have revision 13/,
+      /declares revision 14 .* have revision 13/,
     );
     for (const records of [[], [applied, applied], history.slice(0, 1)]) {
       expect(errorOf(() => writer.takeEnd(records)).code).toBe('PROTOCOL');

@@ -28,7 +28,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC2',
     'a bad record that synced records follow is taken for a torn write',
-    ['storage/leveldb/check.ts', '        if (record.isRotten === true) return damaged;\n', ''],
+    ['storage/leveldb/check.ts', '        if (record.isBitRot === true) return corruption;\n', ''],
     [blocks, 'a flipped bit in a batch is found when a later batch is in the same block of the log'],
   ),
   mutant(

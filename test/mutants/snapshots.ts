@@ -42,9 +42,9 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: install,
-        find: '      bootstrap,\n      current,\n',
+        find: '      formation: bootstrap,\n      current,\n',
         replace:
-          '      bootstrap,\n      current,\n' +
+          '      formation: bootstrap,\n      current,\n' +
           '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
       },
     ],

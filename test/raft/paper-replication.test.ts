@@ -107,7 +107,7 @@ describe('AppendEntries at the follower', () => {
     ['entries that leave a gap', { entries: entriesFrom(4, [5]) }, /has entry 4 where 3 was expected/],
     ['terms that go back', { entries: entriesFrom(3, [4, 3]) }, /entry 4 of term 3 after term 4/],
     ['an entry of a later term than its own', { entries: entriesFrom(3, [9]) }, /term 9, above its own term/],
-    ['another receiver', { to: 'n3' }, /not to n1/],
+    ['another receiver', { to: 'n3' }, /but arrived at n1/],
   ])('rejects a message with %s, and changes nothing', (_what, part, message) => {
     const cluster = follower([1, 1]);
     expect(() => cluster.step('n1', append([2, 1], [5], part))).toThrow(message);

@@ -122,7 +122,7 @@ describe('the log', () => {
     expect(lines.slice(21)).toEqual([
       [
         'info',
-        'node n2 leads; 5 more like this in the last 10 s',
+        'node n2 is the leader; 5 more like this in the last 10 s',
         { event: 'leaderChanged', leaderId: 'n2', term: 25, omitted: 5 },
       ],
     ]);

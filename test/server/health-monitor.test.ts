@@ -29,7 +29,7 @@ function world() {
     config: { raft },
     peers: {
       isUp: (peer: string) => !state.down.has(peer),
-      cameFrom: (peer: string) => state.from.get(peer),
+      remoteHostOf: (peer: string) => state.from.get(peer),
     },
     view: {
       members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })),

@@ -69,7 +69,7 @@ class Bench {
     const nothing = (): void => undefined;
     const peers = {
       isUp: () => false,
-      cameFrom: () => undefined,
+      remoteHostOf: () => undefined,
       send: nothing,
       sendSnapshot: (_peer: string, frame: SnapshotFrame) => this.sent.push(frame) > 0,
       reconnectAll: nothing,

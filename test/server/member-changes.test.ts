@@ -101,7 +101,10 @@ class World {
   }
 
   request(frame: MemberRequest): void {
-    const caller = { answer: (answer: ResponseFrame) => this.answers.push(answer), isCancelled: () => false };
+    const caller = {
+      respond: (answer: ResponseFrame) => this.answers.push(answer),
+      isCancelled: () => false,
+    };
     this.changes.request(caller as unknown as Caller, frame);
   }
 

@@ -295,7 +295,7 @@ describe('a member that catches up', () => {
     time.run(60_000);
     expect(lines).toEqual([
       'still catching up and not voting: no leader is known, applied through 7',
-      'still catching up and not voting: node n2 leads, applied through 7',
+      'still catching up and not voting: node n2 is the leader, applied through 7',
     ]);
   });
 });
