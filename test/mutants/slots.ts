@@ -47,7 +47,7 @@ export const slotMutants: readonly Mutant[] = [
         file: sessions,
         find: '    this.bytes += bytesOfOutcomes(session);',
         replace:
-          'if (slot !== undefined) this.slots.notifyProgress(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
+          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
       },
     ],
   },
