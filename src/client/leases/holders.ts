@@ -15,12 +15,12 @@ const context = new AsyncLocalStorage<readonly HeldLock[]>();
 /** The locks of all clients in this process whose functions have not returned. */
 const running = new Set<HeldLock>();
 
-/** The locks in whose functions the caller runs. */
+/** Returns the locks whose `withLock` or `lead` functions the calling code runs inside. */
 export function enclosingLocks(): readonly HeldLock[] {
   return context.getStore()?.filter((lock) => running.has(lock)) ?? [];
 }
 
-/** The running functions of one client. */
+/** Tracks the `withLock` and `lead` functions that are running on one client. */
 export class Holders {
   /** Each promise resolves when the function has returned or thrown. */
   readonly #returns = new Map<HeldLock, Promise<void>>();
@@ -35,13 +35,16 @@ export class Holders {
     } finally {
       this.#returns.delete(lock);
       running.delete(lock);
-      // While it is enabled, it slows down every promise of the process.
+      // An enabled `AsyncLocalStorage` slows down every promise in the process.
       if (running.size === 0) context.disable();
       returned();
     }
   }
 
-  /** When the functions under each lease have returned. Omits those that the caller itself runs in. */
+  /**
+   * Returns one promise per lease, which resolves when all functions that hold a lock with that lease have
+   * returned. Functions that the caller itself runs inside are omitted.
+   */
   returnsByLease(): ReadonlyMap<LeaseId, Promise<unknown>> {
     const own = enclosingLocks();
     const returns = new Map<LeaseId, Promise<unknown>>();

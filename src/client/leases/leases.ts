@@ -50,7 +50,7 @@ const retryMsMax = 2_000;
 
 const decoder = new TextDecoder();
 
-/** A lease that may exist at the cluster. `mayExist` resolves when the grant has succeeded or failed. */
+/** A lease that may exist in the cluster. `mayExist` resolves when the grant has succeeded or failed. */
 interface Revocable {
   readonly id: LeaseId;
   readonly mayExist: Promise<boolean>;
@@ -95,7 +95,7 @@ export class Leases {
     return this.#own.has(lease);
   }
 
-  /** `timeoutMs` covers all attempts. */
+  /** Grants a lease that this client renews. `timeoutMs` covers all attempts. */
   async grant(ttlMs: number, options: TimedOptions): Promise<OpenLease> {
     const { timeoutMs, ...rest } = options;
     const untilMs = this.#engine.nowMs() + timeoutMs;
@@ -111,7 +111,7 @@ export class Leases {
 
   /**
    * Requests a lease and returns it before the response arrives, so that writes under it can be pipelined.
-   * Its `refusal` reports whether the grant failed.
+   * The lease's `grantError` reports whether the grant failed.
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
     if (this.#closed !== undefined) throw this.#closed;
@@ -169,8 +169,9 @@ export class Leases {
   }
 
   /**
-   * Revokes all leases, as far as the cluster can be reached. A lease under which a function of `withLock` or
-   * `lead` still runs is revoked once that has returned; if it does not return in time, the lease expires.
+   * Revokes all leases, if the cluster can be reached. If a `withLock` or `lead` function is still running
+   * under a lease, that lease is revoked after the function returns. If the function does not return in time,
+   * the lease is left to expire.
    */
   async close(): Promise<void> {
     const closed = new KvorumError('CLOSED', 'the client was closed');
@@ -178,7 +179,7 @@ export class Leases {
     const returns = this.holders.returnsByLease();
     const leases = [...this.#inFlight, ...[...this.#open].map(revocableOf)];
     for (const lease of [...this.#open]) lease.close(closed);
-    // A function may be waiting for a watch.
+    // End the watches first, because a `withLock` or `lead` function may be waiting for one.
     endSubscriptions(this.#engine, closed);
     this.#engine.beginWait();
     await Promise.allSettled(
@@ -286,7 +287,7 @@ class RenewedRegistration implements Registration {
   readonly #grant: () => Promise<OpenLease>;
   readonly #lost = { cancel: (): void => void this.#begin() };
   #lease: OpenLease | undefined;
-  /** The next lease, while the function registers under it. */
+  /** The replacement lease, while the `register` function is writing its keys. */
   #next: OpenLease | undefined;
   #isClosed = false;
   #failures = 0;
@@ -346,7 +347,8 @@ class RenewedRegistration implements Registration {
       }
     } catch (error) {
       if (KvorumError.is(error, 'CLOSED')) return;
-      // A failed guard on the grant never holds again. `register` may use different guards each time.
+      // If the grant's guard has failed, it will never hold again, so stop. A guard that failed inside
+      // `register` is retried, because `register` may use a different guard each time.
       if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();

@@ -1,4 +1,5 @@
-// One lease of this client, from its grant until it ends.
+// The client's handle on one lease. It schedules the lease's renewals, tracks how long the lease is certain
+// to stay alive, and aborts its signal when the lease ends.
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
@@ -12,9 +13,9 @@ import { showFields } from '../printable.js';
 
 /** The requests and callbacks that a lease needs. */
 export interface LeaseCalls {
-  /** Waits for the response to the grant first. */
+  /** Waits for the response to the grant, and then revokes the lease. */
   revoke(lease: OpenLease, options: WriteOptions): Promise<void>;
-  /** As `revoke`, whether or not the guard holds. Resolves with whether it did. */
+  /** Revokes the lease whether or not the guard holds. Resolves with true if the guard held. */
   revokeAndCheck(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
   keys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
   /** The lease is no longer renewed. */
@@ -114,8 +115,9 @@ export class OpenLease implements Lease, RenewedLease {
 
   async revoke(options: WriteOptions = {}): Promise<void> {
     const revoked = new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`);
-    // Stop work under the lease first. Not with a guard: without renewals the lease would expire even if the
-    // guard fails.
+    // Without a guard, close the lease first, so that work under it stops before its keys are deleted. With a
+    // guard, wait for the response: closing stops the renewals, so the lease would expire even if the guard
+    // failed.
     if (options.guard === undefined) this.close(revoked);
     try {
       await this.#calls.revoke(this, options);

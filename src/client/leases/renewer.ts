@@ -18,7 +18,7 @@ export interface RenewedLease {
   onRenewed(sent: Moment): void;
   /** A renewal failed, but a retry may succeed. */
   onRenewalFailed(): void;
-  /** The cluster does not know it any more. */
+  /** The cluster reported that the lease no longer exists. */
   gone(): void;
 }
 

@@ -1,6 +1,9 @@
-// The leases under keys with a `ttlMs`. A key's deadline is rounded up to a multiple of a step, a power of two
-// below a twentieth of its TTL, and keys with the same step and deadline share a lease. There are 22 steps and at
-// most 44 future deadlines for each, so a client has fewer than 1,000 leases that are not full.
+// Lets keys that are written with a `ttlMs` share leases, so that each key does not need a lease of its own.
+//
+// A key's expiry time is rounded up to a multiple of a step. The step is a power of two below a twentieth of
+// the key's TTL. Keys with the same step and rounded expiry form a bucket and share a lease. There are 22
+// step sizes and at most 44 future expiry times for each, so a client has fewer than 1,000 leases that are
+// not full.
 
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -19,37 +22,47 @@ export interface SharedLease {
   readonly bucket: Bucket;
   readonly ttlMs: number;
   readonly granted: Promise<LeaseId>;
-  /** Known once the grant has succeeded. */
+  /** The lease id, or `undefined` until the grant has succeeded. */
   id: LeaseId | undefined;
-  /** Its latest grant or renewal. */
+  /** Settles when the latest grant or renewal of the lease completes. */
   ready: Promise<unknown>;
   /** Once `ready` has resolved, the lease lives at least `ttlMs` from this moment. */
   since: Moment;
-  /** When `ready` times out; 0 once it has resolved. */
+  /** The deadline of the request that `ready` waits for, or 0 once `ready` has resolved. */
   pendingUntilMs: number;
-  /** Keys of writes in flight. Finished writes do not count: they may have overwritten or deleted others. */
+  /**
+   * The number of keys that writes in flight will attach to the lease. Finished writes are not counted,
+   * because they may have overwritten or deleted other keys of the lease.
+   */
   reserved: number;
 }
 
-/** The keys that may share a lease. */
+/** A group of keys that expire at about the same time and can therefore share a lease. */
 interface Bucket {
   readonly name: string;
   /** No key falls into the bucket after this time. */
   readonly endMs: number;
-  /** The TTL of a lease that is granted at this moment. */
+  /** The TTL that a lease for this bucket needs if it is granted at the time the bucket was computed. */
   readonly leaseTtlMs: number;
-  /** Its deadline is beyond the longest TTL of a lease, so its lease is renewed for later keys. */
+  /**
+   * True if the rounded expiry is further away than the maximum lease TTL. The bucket's lease then has the
+   * maximum TTL and is renewed when later keys are added.
+   */
   readonly isRenewed: boolean;
 }
 
 export interface Reservation {
   readonly byTtl: ReadonlyMap<number, SharedLease>;
-  /** Each of them once. */
+  /** The distinct leases in `byTtl`. */
   readonly leases: readonly SharedLease[];
   release(): void;
 }
 
-/** How long a renewed lease takes new keys: 9.3 hours. With one step that is below a twentieth of 29 days. */
+/**
+ * How long the lease of an `isRenewed` bucket accepts new keys: 9.3 hours. Renewals delay the expiry of
+ * earlier keys by up to this time. Even with one rounding step added, the delay is below a twentieth of 29
+ * days, and all such keys have a longer TTL than that.
+ */
 const renewedForMs = 2 ** 25;
 
 export class SharedLeases {
@@ -62,7 +75,10 @@ export class SharedLeases {
     this.#requests = requests;
   }
 
-  /** Leases for keys with these TTLs. What has to be granted or renewed is requested until `untilMs`. */
+  /**
+   * Reserves capacity on shared leases for one key per element of `ttlsMs`. Starts any grants and renewals
+   * that are needed, with `untilMs` as their deadline.
+   */
   reserve(ttlsMs: readonly number[], untilMs: number): Reservation {
     const now = this.#engine.moment();
     const groups = new Map<string, { readonly bucket: Bucket; readonly ttlsMs: number[] }>();
@@ -87,7 +103,7 @@ export class SharedLeases {
     return { byTtl, leases: [...keysByLease.keys()], release };
   }
 
-  /** The lease is full or has ended: no further key gets it. */
+  /** Stops assigning keys to a lease, because the lease is full or has ended. */
   discard(lease: SharedLease): void {
     const { name } = lease.bucket;
     const others = this.#byBucket.get(name)?.filter((other) => other !== lease) ?? [];
@@ -98,11 +114,12 @@ export class SharedLeases {
   #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: Moment, untilMs: number): SharedLease {
     for (const lease of this.#byBucket.get(bucket.name) ?? []) {
       if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
-      // Whole milliseconds, so that a burst of writes needs few renewals.
+      // Round down to whole milliseconds, so that a burst of writes needs few renewals.
       const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.since));
       if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
       if (bucket.isRenewed) return this.#renew(lease, now, untilMs);
-      // The machine was suspended, and the clock of the buckets stood still meanwhile.
+      // The lease would expire too early. The machine was suspended, and the monotonic clock that selects
+      // buckets did not advance meanwhile.
       this.discard(lease);
     }
     return this.#grant(bucket, now, untilMs);
@@ -137,7 +154,10 @@ export class SharedLeases {
     return lease;
   }
 
-  /** Runs before the writes that wait for the lease, so that they retry with another one if it fails. */
+  /**
+   * Discards the lease if its grant or renewal fails. This handler is registered before those of the waiting
+   * writes, so their retries get another lease.
+   */
   #follow(lease: SharedLease): void {
     const { ready } = lease;
     ready.then(

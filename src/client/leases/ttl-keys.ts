@@ -1,5 +1,6 @@
-// Writes with a `ttlMs`: takes a shared lease for each TTL, waits until the cluster has it, and writes. A write
-// whose shared lease is full or has ended changed nothing, and is retried under another one.
+// Implements writes with a `ttlMs`. Each write reserves a shared lease for each TTL, waits until the cluster
+// has granted the leases, and is then sent. If a lease turns out to be full or ended, the write has changed
+// nothing and is retried with another lease.
 
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -13,12 +14,15 @@ import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-lea
 export interface TtlWrite {
   /** The TTL of each key. */
   readonly ttlsMs: readonly number[];
-  /** A transaction may use several leases, including those of its caller. */
+  /**
+   * Whether the write is a transaction. A transaction may use several leases, including the caller's own, so
+   * a lease error does not show which lease failed.
+   */
   readonly isTransaction: boolean;
-  /** For the whole call. */
+  /** The time limit of the whole call, including lease grants and retries. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
-  /** Adds the name of the call to an error that came before the write was sent. */
+  /** Adds the name of the call to an error that occurred before the write was sent. */
   describe(error: KvorumError): KvorumError;
 }
 
@@ -29,7 +33,10 @@ interface TtlKeysRequests extends LeaseRequests {
 
 type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
 
-/** Retries under another lease, in addition to one for each lease that the write uses. */
+/**
+ * How often a write may be retried with another lease. One more retry is allowed for each lease that the
+ * write uses.
+ */
 const retriesMax = 10;
 /** A lease can hold this many keys, even if all have the maximum length. */
 const alwaysFittingKeys = 1_000;
@@ -45,11 +52,14 @@ export class TtlKeys {
     this.#shared = new SharedLeases(engine, requests);
   }
 
-  /** Calls `write` with leases that end no earlier than their TTL after this call. */
+  /**
+   * Calls `write` with a lease for each TTL. Each lease lasts at least that TTL from the time of this call.
+   */
   async write<T>(timed: TtlWrite, write: Write<T>): Promise<T> {
     const untilMs = this.#engine.nowMs() + timed.timeoutMs;
     const leftMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
-    // The signal ends the wait for a lease, not its grant: others may wait for the same one.
+    // The signal cancels this call's wait for a lease, but not the grant, because other calls may be waiting
+    // for the same lease.
     const scope = new WaitScope();
     scope.endWith(timed.signal, abortedError);
     let retries = 0;
@@ -75,7 +85,10 @@ export class TtlKeys {
     }
   }
 
-  /** The leases that have ended or may be full. The error has no field that names its lease. */
+  /**
+   * Returns the leases that have ended or may be full. It queries each lease, because no field of the
+   * transaction's error names the lease that failed.
+   */
   async #findUnusable(
     leases: readonly SharedLease[],
     { ttlsMs, signal }: TtlWrite,
@@ -95,14 +108,18 @@ export class TtlKeys {
     });
   }
 
-  /** False: a lease failed in a way that another one may not, and there is time to try. */
+  /**
+   * Waits until all the leases are granted or renewed. Returns false if one failed, a retry with another
+   * lease may succeed, and the deadline has not passed. Throws on any other failure.
+   */
   async #ready(
     leases: readonly SharedLease[],
     timed: TtlWrite,
     untilMs: number,
     scope: WaitScope,
   ): Promise<boolean> {
-    // A request that another call has sent may have more time than this call.
+    // The pending grant or renewal may come from another call with a later deadline. This call then needs its
+    // own timer.
     const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)
       ? this.#waitUntil(untilMs, () => scope.stop(timedOutError(timed.timeoutMs)))
       : undefined;
@@ -119,7 +136,10 @@ export class TtlKeys {
     }
   }
 
-  /** Counts as a waiting caller until `expire` is called, or the function that this returns. */
+  /**
+   * Calls `expire` at `untilMs`, and returns a function that cancels the timer. Until either happens, the
+   * engine counts a waiting caller, which keeps the process alive.
+   */
   #waitUntil(untilMs: number, expire: () => void): () => void {
     let isWaiting = true;
     const end = (): void => {
@@ -142,7 +162,10 @@ function isLeaseRejection(error: unknown): boolean {
   return isOfLease && error.outcome === 'none';
 }
 
-/** Whatever became of the grant, the write itself was not sent. */
+/**
+ * The error for a write whose lease could not be obtained. Its outcome is `none` even if the grant's outcome
+ * is unknown, because the write itself was not sent.
+ */
 function unsentError(cause: KvorumError): KvorumError {
   const details = Object.fromEntries(Object.entries(cause.details).filter(([name]) => name !== 'operation'));
   const message = `the write was not sent, because it got no lease for its ttlMs (${cause.message})`;

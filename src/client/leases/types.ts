@@ -43,7 +43,7 @@ export interface LeaseReport {
  */
 export type RegisterFunction = (lease: Lease) => Promise<unknown> | unknown;
 
-/** A registration that `keep` maintains. */
+/** A registration that `keepAlive` maintains. */
 export interface Registration extends AsyncDisposable {
   /**
    * The current lease. `undefined` between losing one lease and getting the next, and permanently once the

@@ -1,6 +1,6 @@
-// Barriers: no party passes before all have arrived. Each party writes a key and follows the changes under the
-// name. All see the same changes in the same order, so all see the moment at which the parties were complete,
-// however soon the first ones leave.
+// Implements barriers, which no party passes until all parties have arrived. Each party writes a key under
+// the barrier's name and watches that prefix. All parties see the same changes in the same order, so each one
+// sees the revision at which the last party arrived, even if others have already left.
 
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -44,7 +44,10 @@ export async function awaitParties(party: Party): Promise<void> {
   }
 }
 
-/** Every change in order, from a watch, or by polling while the watch stalls. It ends only by throwing. */
+/**
+ * Yields every change after `start` in order. It uses a watch, and polls while the watch is stalled. The
+ * generator ends only by throwing.
+ */
 async function* changesAfter(
   { kv, engine, patience: scope }: Party,
   prefix: string,

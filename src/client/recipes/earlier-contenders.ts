@@ -1,6 +1,7 @@
-// Two ways to find the contenders before a token without reading the whole wait queue. Keys sort by lease id,
-// not by arrival, so no range selects them. Both results may include contenders that have left since, but
-// never omit one that is still there.
+// Finds the contenders that arrived before a given token, without reading the whole wait queue. A range read
+// cannot select them, because keys sort by lease id and not by arrival. `arrivedBetween` reads history, and
+// `olderThan` searches the keys. Both may return contenders that have left since, but never omit one that is
+// still queued.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -17,8 +18,8 @@ const searchDepthMax = 13;
 const searchRequestsMax = 24;
 
 /**
- * The contenders with a token in `from` .. `below - 1`, from the history of those revisions. `undefined`: that
- * history is compacted, or has more than `changesMax` changes under the prefix.
+ * Returns the contenders with a token from `from` to `below - 1`, by reading the history of those revisions.
+ * Returns `undefined` if that history is compacted or has more than `changesMax` changes under the prefix.
  */
 export async function arrivedBetween(
   kv: WaitQueueCalls,
@@ -46,9 +47,9 @@ export async function arrivedBetween(
 }
 
 /**
- * All contenders with a token below `below`. It splits the keys by the digits of their lease ids and reads
- * only the parts that hold an older key, so a few old holders are found in a long wait queue in a few
- * requests.
+ * Returns all contenders whose token is less than `below`. The search partitions the keys by the digits of
+ * their lease ids and reads only the partitions that contain an older key. It therefore finds a few old
+ * holders in a long wait queue with a few requests.
  */
 export async function olderThan(
   kv: WaitQueueCalls,
@@ -72,7 +73,9 @@ async function search(kv: WaitQueueCalls, prefix: string, below: Revision): Prom
       failure: [{ range: { prefix: part, limit: 1 } }],
     },
   });
-  /** Returns the parts of `stem` that must be split further. */
+  /**
+   * Searches the 16 prefixes that extend `stem` by one digit, and returns those that must be split further.
+   */
   const split = async (stem: string): Promise<string[]> => {
     const parts = hexDigits.map((digit) => stem + digit);
     const { results } = await kv.txn({ success: [...parts.map(readIfOlder), { get: stem }] }, noTimeout);

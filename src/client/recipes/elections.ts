@@ -23,7 +23,9 @@ export interface Candidacy {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Runs `fn` each time this candidate is elected, until it finishes within one term. */
+/**
+ * Runs `fn` each time this candidate is elected, until `fn` finishes while the candidate is still the leader.
+ */
 export async function lead<T>(
   locks: Locks,
   holders: Holders,
@@ -45,19 +47,20 @@ export async function lead<T>(
     new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause });
   for (let isAgain = false; ; isAgain = true) {
     const term = await locks.acquire(request, isAgain);
-    // An abort only signals the function to stop. The key stays, and its lease is renewed, until it has
+    // An abort only signals `fn` to stop. The candidate's key stays, and its lease is renewed, until `fn` has
     // returned.
     const stop = { cancel: (cause: unknown): void => term.lose(aborted(cause)) };
     if (signal !== undefined) listenTo(signal, stop);
     try {
-      // Other tasks have run since the election, and `stop` misses an abort that came before it was
-      // registered.
+      // Check again, because other tasks have run since the election, and `stop` is not called for an abort
+      // that happened before it was registered.
       if (!isAborted(signal) && term.isHeld) {
         const given = await holders.run(term, () => fn(term));
         if (term.isHeld) return given;
       }
     } catch (error) {
-      // If the term was lost, the error is treated as a result of that.
+      // If the term was lost, the error is assumed to be caused by the loss, and the candidate campaigns
+      // again.
       if (term.isHeld) throw error;
     } finally {
       if (signal !== undefined) stopListening(signal, stop);
@@ -84,7 +87,8 @@ export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, 
   const returned = new WaitScope();
   const generator = changesOfLeader(observer, returned);
   const finish = generator.return.bind(generator);
-  // A generator queues `return` behind a pending `next`, which would wait for the next leader.
+  // A generator queues `return` after a pending `next`, and that `next` would wait for a new leader. Stopping
+  // the scope ends the pending `next`.
   generator.return = (value) => {
     returned.stop(new KvorumError('CLOSED', 'the loop over leaders was left'));
     return finish(value);
@@ -110,7 +114,7 @@ async function* changesOfLeader(
   }
 }
 
-/** The candidates after each change, from a watch, or by polling while the watch stalls. */
+/** Yields the list of candidates after each change. It uses a watch, and polls while the watch is stalled. */
 async function* statesOf(observer: Observer, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
   const { kv, engine, name, signal } = observer;
   const candidates = new Candidates(`${name}/`);
@@ -134,7 +138,10 @@ async function* statesOf(observer: Observer, scope: WaitScope): AsyncGenerator<r
   }
 }
 
-/** Reads the changes that the watch has not delivered, so that no term is skipped while history lasts. */
+/**
+ * Reads the changes that the watch has not delivered, so that no term is skipped unless its history has been
+ * compacted.
+ */
 async function* poll(
   { kv, signal }: Observer,
   candidates: Candidates,
@@ -166,7 +173,7 @@ async function* poll(
   yield contenders;
 }
 
-/** The keys under the name of an election. */
+/** A local copy of the keys under an election's name. */
 class Candidates {
   readonly prefix: string;
   /** The position up to which the keys are known; `undefined` until all have been read once. */

@@ -1,4 +1,5 @@
-// A FIFO mutex per name, for the tasks of one client.
+// Serializes the tasks of one client that use the same lock key. It provides one in-memory FIFO mutex per
+// name.
 
 import type { WaitScope } from '../wait-scope.js';
 
@@ -10,7 +11,7 @@ export class LocalMutex {
     return this.#waiters.has(name);
   }
 
-  /** Resolves when the caller holds the mutex, which it does until `leave`. */
+  /** Resolves when the caller holds the mutex. The caller holds it until it calls `leave`. */
   async take(name: string, scope: WaitScope): Promise<void> {
     const waiters = this.#waiters.get(name);
     if (waiters === undefined) {

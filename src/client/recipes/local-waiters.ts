@@ -1,5 +1,6 @@
-// The calls of one client that wait for one lock. A waiter that is blocked by other waiters of the same client
-// cannot be next, so it sleeps without a watch or a request until they have acquired the lock or given up.
+// Tracks the calls of one client that wait for the same lock. A waiter that is blocked by other waiters of
+// the same client cannot be next. It therefore sleeps, without a watch or any request, until those waiters
+// have acquired the lock or given up.
 
 import type { Revision } from '../../kv/commands.js';
 import type { WaitScope } from '../wait-scope.js';
@@ -8,14 +9,17 @@ import { checkMode, conflicts, permitsOf, type Mode } from './modes.js';
 export interface LocalWaiter {
   readonly token: Revision;
   readonly mode: Mode;
-  /** Set while it sleeps. */
+  /** Wakes the waiter. Set only while the waiter sleeps. */
   wake?: (() => void) | undefined;
 }
 
 export class LocalWaiters {
-  /** Calls under way, including those whose key is still being written. */
+  /** The number of calls in progress, including those whose key is still being written. */
   calls = 0;
-  /** No contender with a smaller token exists. Tokens only grow, so this stays true. */
+  /**
+   * No contender has a token below this revision. New contenders always get larger tokens, so this stays
+   * true.
+   */
   clearBelow: Revision = 0;
   readonly #name: string;
   /** Ordered by token. */
@@ -39,7 +43,10 @@ export class LocalWaiters {
     return scope.race(new Promise((resolve) => (waiter.wake = resolve)));
   }
 
-  /** The waiter has acquired the lock or given up. */
+  /**
+   * Removes a waiter that has acquired the lock or given up, and wakes the waiters that are no longer
+   * blocked.
+   */
   remove(waiter: LocalWaiter): void {
     const at = this.#waiters.indexOf(waiter);
     if (at >= 0) this.#waiters.splice(at, 1);
@@ -49,7 +56,7 @@ export class LocalWaiters {
     }
   }
 
-  /** The waiters at the front that the ones before them do not block. */
+  /** Yields the waiters at the front of the list that are not blocked by earlier waiters of this client. */
   *#unblocked(): Generator<LocalWaiter> {
     const [first] = this.#waiters;
     if (first === undefined) return;

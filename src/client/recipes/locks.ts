@@ -1,5 +1,6 @@
-// Exclusive locks, shared locks and semaphores. All use one wait queue, and differ in which earlier
-// contenders block a waiter.
+// Implements exclusive locks, shared locks and semaphores. All three use the same kind of wait queue, and
+// differ only in which earlier contenders block a waiter. A contender is a caller that holds the lock or
+// waits for it.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -29,7 +30,7 @@ export interface LockRequest {
   readonly signal: AbortSignal | undefined;
 }
 
-/** A lock or a candidacy, with the value of its key. */
+/** A request for a lock or for leadership in an election, with the value to store in the contender's key. */
 export interface Contention extends Omit<LockRequest, 'mode'> {
   readonly mode: Mode;
   readonly value: string | Uint8Array;
@@ -44,8 +45,8 @@ export interface LocksCalls {
 }
 
 /**
- * An entering contender reads this many keys beyond its permits, which covers a short wait queue in one
- * request.
+ * A contender that joins the wait queue reads this many keys more than the lock has permits. One request then
+ * covers a short wait queue.
  */
 const sampleExtra = 3;
 
@@ -53,9 +54,12 @@ export class Locks {
   readonly #engine: ClientEngine;
   readonly #calls: LocksCalls;
   readonly #mutex = new LocalMutex();
-  /** By lock name, while a call waits. */
+  /** This client's waiters, by lock name. An entry exists while at least one call waits. */
   readonly #local = new Map<string, LocalWaiters>();
-  /** By their keys: attempts that were given up and are still entering. Each has a write under way. */
+  /**
+   * Attempts that were abandoned while the write that joins the wait queue is still in flight, by contender
+   * key.
+   */
   readonly #abandoned = new Map<string, Promise<unknown>>();
   /** Held locks by key; bounded by the number of keys that this client's leases may have. */
   readonly #held = new Map<string, OpenLock>();
@@ -73,7 +77,8 @@ export class Locks {
     try {
       return await this.take({ ...request, waitMs: 0 });
     } catch (error) {
-      // A write without a response also fails with TIMEOUT, but names its own operation.
+      // Only a TIMEOUT of the operation `lock` means that the lock is taken. A write that gets no response
+      // also fails with TIMEOUT, but names its own operation.
       if (KvorumError.is(error, 'TIMEOUT') && error.details['operation'] === 'lock') return undefined;
       throw error;
     }
@@ -105,7 +110,7 @@ export class Locks {
         try {
           return await this.#acquireWith(lease, request, scope, lease);
         } catch (error) {
-          // Evaluate these before the lease is revoked.
+          // Evaluate both conditions before revoking the lease, because revoking changes the lease's state.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
           const isOver = scope.end !== undefined || isClosed(lease);
           const ended = lease[Symbol.asyncDispose]();
@@ -139,8 +144,9 @@ export class Locks {
       if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
         throw heldError(name, 'another task with the same lease came first', { waitMs });
       }
-      // During an outage the grant of the lock's own lease fails. A caller's lease may outlive the outage, so
-      // the call needs a timeout.
+      // With `waitMs: 0` the call must not hang during an outage. If the lock has its own lease, the grant
+      // fails and ends the call. A lease from the caller may outlive the outage, so that case needs a
+      // timeout.
       if (waitMs === 0 && own === undefined) {
         const { timeoutMs } = this.#calls;
         scope.endAfter(this.#engine, timeoutMs, () => noResponseError(name, timeoutMs));
@@ -203,8 +209,8 @@ export class Locks {
         local.remove(own);
       }
     };
-    // It will sleep while earlier calls of this client wait, and anything it read now would be outdated by
-    // then.
+    // If earlier calls of this client already want all permits, this call will sleep first. It reads no keys
+    // on entry, because they would be outdated when it wakes.
     const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= permitsOf(mode);
     const sampleSize = isBehind ? 0 : permitsOf(mode) + sampleExtra;
     this.#local.set(name, local);
@@ -219,7 +225,10 @@ export class Locks {
 
 const warned = new WeakSet<HeldLock>();
 
-/** Only a warning, because the function need not await the inner call, and then there is no deadlock. */
+/**
+ * Warns if a lock is requested inside the function that holds it. This is not an error, because there is no
+ * deadlock unless the function awaits the inner call.
+ */
 function warnIfNested(name: string): void {
   const outer = enclosingLocks().find((lock) => lock.name === name && lock.isHeld);
   if (outer === undefined || warned.has(outer)) return;

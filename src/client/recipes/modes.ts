@@ -1,12 +1,18 @@
-// Lock modes: which earlier contenders keep a waiter from the lock.
+// Defines the lock modes, and the rules for which earlier contenders block a waiter in each mode.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Contender } from './wait-queue.js';
 
-/** Who may hold a lock at the same time. It is the value of the contender's key. */
+/**
+ * The mode of a lock: exclusive, shared, or a semaphore with a number of permits. It is stored as the value
+ * of the contender's key.
+ */
 export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
 
-/** A candidate of an election is exclusive, and the value of its key is the application's. */
+/**
+ * `candidate` is the mode of elections. It behaves like `exclusive`, but the application chooses the value of
+ * the key.
+ */
 export type Mode = LockMode | 'candidate';
 
 /** A waiter is blocked while at least this many earlier contenders conflict with it. */
@@ -33,7 +39,7 @@ export function conflicting(
   });
 }
 
-/** Throws INVALID_ARGUMENT if the two disagree about the size of a semaphore. */
+/** Throws INVALID_ARGUMENT if `mode` and `other` disagree about the number of permits of a semaphore. */
 export function checkMode(name: string, mode: Mode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;

@@ -1,4 +1,5 @@
-// A lock that is held: its signal, its release, and whether it was lost before that.
+// Implements the `Lock` object that a caller gets once it holds a lock. The object provides the abort signal,
+// releases the lock, and records whether the lock was lost before its release.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -21,14 +22,14 @@ export class OpenLock implements Lock {
   readonly lease: LeaseState;
   readonly #engine: ClientEngine;
   readonly #waitQueue: WaitQueue;
-  /** The lease, when it is for this lock alone. */
+  /** The lease that was granted for this lock alone, or `undefined` if the caller supplied the lease. */
   readonly #own: OpenLease | undefined;
   /** Lets the next task with this lease proceed. */
   readonly #left: () => void;
   /** Called when the lock is no longer held. */
   readonly #ended: () => void;
   readonly #lost = { cancel: (cause: unknown): void => this.#finish(cause) };
-  /** Why it is not held any more. */
+  /** The reason why the lock is no longer held, or `undefined` while it is held. */
   #end: unknown;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
@@ -102,7 +103,10 @@ export class OpenLock implements Lock {
     await this.release().catch(() => undefined);
   }
 
-  /** Why the lock ended before it was released; `undefined` if it did not. Final after the release. */
+  /**
+   * The reason why the lock was lost before its release, or `undefined` if it was not lost. The value is
+   * final once the release has completed.
+   */
   get loss(): unknown {
     if (this.#wasDeleted && this.#end === released) {
       return new KvorumError('GUARD_FAILED', 'its key was deleted, or its lease was revoked');
@@ -123,7 +127,8 @@ export class OpenLock implements Lock {
     const [began, remainingMs] = [this.#engine.moment(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
     const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
-    // If the release outlasted the lease, the key may have expired after the holder was done.
+    // A missing key counts as deleted only if the lease cannot have expired yet. Otherwise the key may have
+    // expired during a slow release, after the holder had finished its work.
     this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;
   }
 

@@ -5,7 +5,10 @@ import type { LeadOptions, LockOptions } from '../options.js';
 import type { Candidacy } from './elections.js';
 import type { LockRequest } from './locks.js';
 
-/** Long enough to replace a leader that is partitioned or has a hung disk. */
+/**
+ * The default TTL of a recipe's lease. It is long enough for the cluster to replace a Raft leader that is
+ * partitioned or has a hung disk.
+ */
 export const defaultTtlMs = 15_000;
 
 export function lockRequestOf(name: unknown, options: LockOptions): LockRequest {

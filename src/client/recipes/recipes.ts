@@ -40,7 +40,9 @@ export class Recipes {
   readonly #leases: Leases;
   readonly #locks: Locks;
   readonly #timeoutMs: number;
-  /** By TTL and queue name, while they have calls, jobs or a lease. */
+  /**
+   * The queue dispatchers, by TTL and queue name. A dispatcher is kept while it has calls, jobs or a lease.
+   */
   readonly #dispatchers = new Map<string, Dispatcher>();
 
   /** `timeoutMs` is the client's default call timeout. */

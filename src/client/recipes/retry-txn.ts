@@ -32,7 +32,7 @@ export function isUncertain(error: unknown, lease: LeaseState): boolean {
   return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED' && lease.isAlive;
 }
 
-/** As `txn`, for a caller that needs no results of the steps and so has no reason to fail with RESULT_GONE. */
+/** Like `txn`, but returns no step results, and therefore treats RESULT_GONE as success. */
 export async function commit(
   kv: Pick<Kvorum, 'txn'>,
   transaction: Transaction,

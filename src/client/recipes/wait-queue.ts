@@ -36,14 +36,17 @@ export type WaitQueueCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch' |
 /** A contender's position in the wait queue. */
 export interface QueuePosition {
   readonly token: Revision;
-  /** Some of the contenders at that revision, or all of them; `undefined`: none were read. */
+  /**
+   * The contenders that were read on joining the wait queue, and whether they are all of them. `undefined` if
+   * none were read.
+   */
   readonly sample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
 }
 
 /** How a contender enters the wait queue and waits in it. */
 export interface EntryPlan {
   readonly value: BytesLike;
-  /** How many keys under the name are read on entry; 0: none. */
+  /** How many keys under the lock's name to read when joining the wait queue. With 0, none are read. */
   readonly sampleSize: number;
   /** Resolves when the contender has the lock. */
   awaitLock(position: QueuePosition): Promise<void>;
@@ -77,8 +80,9 @@ export class WaitQueue {
   }
 
   /**
-   * Settles when the last `wait` has entered or failed to, possibly long after it was abandoned. Until then
-   * that attempt deletes whatever it finds at its key, so no other task may use the key.
+   * Settles when the last `wait` call has joined the wait queue or failed to join it, which may be long after
+   * that call was abandoned. Until then the abandoned call deletes any key that it finds at `key`, so no
+   * other task may use that key.
    */
   get entering(): Promise<unknown> | undefined {
     return this.#entering;
@@ -90,7 +94,7 @@ export class WaitQueue {
     this.#entering = entering;
     try {
       const position = await scope.race(entering);
-      // Until the grant succeeds, the id could belong to another client's lease.
+      // Wait for the grant: until it succeeds, the lease id could belong to another client's lease.
       await scope.race(this.#granted);
       await plan.awaitLock(position);
       return position.token;
@@ -108,7 +112,8 @@ export class WaitQueue {
     const { key } = this;
     let mayHaveDeleted: boolean;
     try {
-      // Most keys are as they were created, and a plain delete is a tenth quicker than a transaction.
+      // Try a plain delete first. Most keys have not been modified since their creation, and a delete is
+      // about 10% faster than a transaction.
       await this.#kv.delete(key, { ifRevision: token, timeoutMs: noTimeout.timeoutMs });
       return true;
     } catch (error) {
@@ -138,7 +143,10 @@ export class WaitQueue {
     }
   }
 
-  /** Most locks are free. In that case the transaction reads nothing, which halves its time. */
+  /**
+   * Joins the wait queue and reads up to `limit` of its keys. Most locks are free, and the transaction then
+   * skips the read, which halves its time.
+   */
   async #enterAndRead(value: BytesLike, limit: number): Promise<QueuePosition | Occupied> {
     const key = this.key;
     const prefix = this.#prefix;

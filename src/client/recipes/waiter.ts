@@ -1,9 +1,12 @@
-// One contender's wait for the lock. It follows only the nearest contenders that block it: one for a lock,
-// `permits` for a semaphore. It cannot acquire before one of those has left, so no other release wakes it.
+// Waits until one contender may hold the lock. The waiter watches only its blockers, the nearest earlier
+// contenders that conflict with it: one for a lock, and `permits` for a semaphore. It cannot acquire the lock
+// before one of them leaves, so other releases need not wake it.
 //
-// Invariant: every existing contender that conflicts with this one and has a token in `floor` .. `token - 1`
-// is in `blockers`. Earlier contenders only ever leave, so the invariant survives any delay. The waiter
-// acquires when nothing is left below the floor, fewer than `permits` blockers remain, and its own key exists.
+// The floor is the lowest token down to which the waiter knows the wait queue. Invariant: every existing
+// contender that conflicts with this one and has a token from `floor` to `token - 1` is in `blockers`.
+// Earlier contenders can only leave, so the invariant survives any delay. The waiter acquires the lock when
+// no conflicting contender is left below the floor, fewer than `permits` blockers remain, and its own key
+// exists.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -25,7 +28,7 @@ export interface WaiterOptions {
   readonly mode: Mode;
   readonly local: LocalWaiters;
   readonly patience: WaitScope;
-  /** Called before each wait for a blocker. What it throws ends the attempt. */
+  /** Called before each wait for a blocker. An exception from this callback ends the attempt. */
   onBlocked(blocker: Contender): void;
 }
 
@@ -42,10 +45,13 @@ export class Waiter {
   readonly #prefix: string;
   readonly #token: Revision;
   readonly #permits: number;
-  /** Oldest first. Some may have left. */
+  /** The known blockers, oldest first. Some may have left the wait queue already. */
   #blockers: readonly Contender[] = [];
   #floor: Revision;
-  /** The revision at which the blockers and the waiter's own key all existed; `undefined`: must be checked. */
+  /**
+   * A revision at which all blockers and the waiter's own key existed, or `undefined` if they must be checked
+   * again.
+   */
   #confirmedAt: Revision | undefined;
 
   constructor(options: WaiterOptions, { token, sample }: QueuePosition) {
@@ -61,12 +67,16 @@ export class Waiter {
     [this.#blockers, this.#floor, this.#confirmedAt] = [blockers, 0, token];
   }
 
-  /** Resolves when the lock is acquired. `expectsBlockers` saves the request that would show there are some. */
+  /**
+   * Resolves when the lock is acquired. If `expectsBlockers` is set, the waiter skips the request that checks
+   * whether earlier contenders exist, and searches for them at once.
+   */
   async wait(expectsBlockers: boolean): Promise<void> {
     const { patience: scope, local, mode, onBlocked } = this.#options;
     let hasOlder = expectsBlockers;
     let mayUseHistory = true;
-    // It may have slept since it entered, and a watch from an old revision makes the node read history.
+    // Force a new check to get a recent revision. The waiter may have slept since it joined, and a watch from
+    // an old revision makes the node read history.
     if (expectsBlockers) this.#confirmedAt = undefined;
     for (;;) {
       if (hasOlder && !this.#isComplete) {
@@ -109,7 +119,10 @@ export class Waiter {
     this.#prepend(await olderThan(kv, this.#prefix, this.#floor), 0);
   }
 
-  /** `contenders`: all from `floor` up to the present floor. Keeps only the nearest blockers. */
+  /**
+   * Adds earlier blockers and keeps only the nearest ones. `contenders` must include every contender with a
+   * token between the new `floor` and the current floor.
+   */
   #prepend(contenders: readonly Contender[], floor: Revision): void {
     const { name, mode } = this.#options;
     const all = [...conflicting(name, mode, contenders), ...this.#blockers];
@@ -118,8 +131,8 @@ export class Waiter {
   }
 
   /**
-   * Drops the blockers that have left, and checks the waiter's own key. If blockers are missing, it also asks
-   * whether any key is below the floor, and returns true if one may be.
+   * Drops the blockers that have left, and verifies that the waiter's own key exists. If fewer than `permits`
+   * blockers are known, it also checks for keys below the floor, and returns true if such a key may exist.
    */
   async #confirm(): Promise<boolean> {
     const asksBelow = !this.#isComplete && this.#blockers.length < this.#permits;
@@ -149,7 +162,10 @@ export class Waiter {
     return results[gets.length]?.transaction;
   }
 
-  /** The nodes evaluate this without sending a key. Older keys do not matter among shared holders alone. */
+  /**
+   * Builds a step that checks, without returning any keys, that no key was created below the floor. For a
+   * shared waiter it is also enough that all keys are shared, because shared holders do not block each other.
+   */
   #nothingBelowFloor(): Step {
     const prefix = this.#prefix;
     const allShared = { transaction: { compare: [{ prefix, value: 'shared' }] } };
@@ -157,13 +173,16 @@ export class Waiter {
     return { transaction: { compare: [{ prefix, createRevision: { '>': this.#floor - 1 } }], failure } };
   }
 
-  /** Returns when one of the blockers has left or may have. Without a working watch that is polling. */
+  /**
+   * Returns when one of the blockers has left or may have left. It also returns when the watch stalls, so the
+   * caller's loop then acts as polling.
+   */
   async #waitForRelease(blockers: readonly Contender[], revision: Revision): Promise<void> {
     const { kv, engine, patience: scope } = this.#options;
     const keys = blockers.map(({ key }) => key);
     const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedCharactersMax;
     const ranges = fits ? keys.map((key) => ({ start: key, end: `${key}\0` })) : [{ prefix: this.#prefix }];
-    // The leader knows of a release first.
+    // Watch on the leader, because the leader learns of a release first.
     const watch = kv.watch({ ranges, startAfter: revision, filter: 'deletes', readFrom: 'leader' });
     try {
       for (;;) {

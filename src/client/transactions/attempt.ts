@@ -1,5 +1,6 @@
-// One run of a transaction's function. Reads see one revision; writes are buffered, and committed together if
-// nothing that was read has changed. It commits only if the function and all of its reads have finished.
+// One attempt of `transact`, which is one run of the caller's function. All reads see one revision. Writes
+// are buffered, and are committed together if nothing that was read has changed. An attempt commits only
+// after the function and all of its reads have finished.
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -25,7 +26,7 @@ import { rangeStepOf } from './operations.js';
 import { expiryOf, type Expiry } from './ttl-steps.js';
 import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
 
-/** The requests of a transaction. `timeoutMs` is the time that it has left. */
+/** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
 export interface TransactCalls {
   /** `revision` 0 reads the newest revision. */
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
@@ -35,11 +36,11 @@ export interface TransactCalls {
 
 type PageQuery = Omit<RangeOperation, 'kind'>;
 
-/** What the attempts of one call share. */
+/** The state shared by all attempts of one `transact` call. */
 interface Call {
   readonly engine: ClientEngine;
   readonly calls: TransactCalls;
-  /** Ends with the signal, the deadline or the client. */
+  /** Ends when the signal aborts, the deadline passes or the client is closed. */
   readonly patience: WaitScope;
   readonly deadlineMs: number;
   timedOut(): KvorumError;
@@ -49,19 +50,23 @@ interface Call {
 export interface Changed {
   readonly key: string;
   readonly readRevision: Revision;
-  /** 0: it does not exist any more. */
+  /** The key's current `modRevision`, or 0 if the key no longer exists. */
   readonly revision: Revision;
 }
 
-/** The revision of a commit, or the keys that prevented it, as far as they are known. */
+/**
+ * The result of a commit: `revision` on success, or on a conflict the `changed` keys that could be
+ * identified.
+ */
 interface Commit {
   readonly revision?: Revision;
   readonly changed?: readonly Changed[];
 }
 
 /**
- * `returned`: the function has returned, and promise callbacks that it left behind may still run. `finished`:
- * the attempt may commit. `failed`: it never will. `unawaited`: failed, because of work that nothing awaits.
+ * `returned`: the function has returned, but promise callbacks that it scheduled may still run. `finished`:
+ * the attempt may commit. `failed`: the attempt will never commit. `unawaited`: the attempt failed because
+ * the function did not await all work that uses the scope.
  */
 type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
 
@@ -72,14 +77,17 @@ export class Attempt implements TransactionScope {
   /** The modRevision of each key as it was read; 0: it did not exist. */
   private readonly keysRead = new Map<ByteString, Revision>();
   private readonly spansRead: KeySpan[] = [];
-  /** `undefined`: deleted. */
+  /** The buffered writes. A value of `undefined` means that the key is deleted. */
   private readonly written = new Map<ByteString, Uint8Array | undefined>();
   /** The lease or TTL of each key that is written with one. */
   private readonly expiries = new Map<ByteString, Expiry>();
   private state: State = 'running';
   private pendingReads = 0;
   private isExpired = false;
-  /** The function threw during a read. That work may keep reading: nothing may be there to handle a rejection. */
+  /**
+   * True if the function threw while a read was pending. The code that awaits that read is allowed to keep
+   * reading, because rejecting its reads could cause an unhandled rejection.
+   */
   private hasLeftoverWork = false;
   /** The pinned revision was compacted, so it can no longer be read. */
   private isCompacted = false;
@@ -92,12 +100,17 @@ export class Attempt implements TransactionScope {
     return this.pendingReads > 0;
   }
 
-  /** The deadline has passed: the call ends as soon as a pending read does. */
+  /**
+   * Called when the deadline passes during a read. The call then ends as soon as a pending read completes.
+   */
   expireWithNextRead(): void {
     this.isExpired = true;
   }
 
-  /** Returns `undefined` if the pinned revision was compacted and the attempt must restart. */
+  /**
+   * Runs the caller's function. Returns `undefined` if the pinned revision was compacted and the attempt must
+   * restart.
+   */
   async run<T>(fn: TransactionFunction<T>, isLast: boolean): Promise<{ readonly result: T } | undefined> {
     let result: T;
     try {
@@ -110,7 +123,8 @@ export class Attempt implements TransactionScope {
       return undefined;
     }
     this.state = this.isReading ? 'unawaited' : 'returned';
-    // A read may have finished just now, with the write that depends on it a few promise callbacks away.
+    // Wait one tick to detect unawaited work: a read may have just finished, and a write that depends on it
+    // may follow a few promise callbacks later.
     await nextTick(this.call.engine);
     if (this.isUnawaited) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
@@ -126,8 +140,8 @@ export class Attempt implements TransactionScope {
   }
 
   /**
-   * In an `unawaited` attempt a read that is new or fails never settles: the call has reported the mistake, and
-   * a rejection that nothing handles would end the process.
+   * Runs a read and counts it as pending. In an `unawaited` attempt, new reads and failed reads never settle:
+   * `transact` already reports the mistake, and an unhandled rejection would end the process.
    */
   private async track<T>(read: () => Promise<T>): Promise<T> {
     this.noteUse();
@@ -190,7 +204,10 @@ export class Attempt implements TransactionScope {
     this.written.set(check.keyOf(key), undefined);
   }
 
-  /** `isLast`: a conflict is reported to the caller, so the commit asks which keys have changed. */
+  /**
+   * Commits the buffered writes. If `isLast` is set, a conflict will be reported to the caller, so the
+   * transaction also reads which keys have changed.
+   */
   async commit(isLast: boolean): Promise<Commit> {
     const timeLeftMs = this.timeLeftMs();
     // A read-only attempt saw one snapshot and needs no validation.
@@ -207,7 +224,7 @@ export class Attempt implements TransactionScope {
     const plain = { kind: 'transaction', compare, success, failure: [] } as const;
     const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
-    // Naming the keys must not push the transaction over a limit.
+    // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && transactionTooLarge(withKeyReads) === undefined ? candidates : [];
     const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
     if (response.path.charCodeAt(0) === 1) return { revision: response.revision };
@@ -280,7 +297,10 @@ export class Attempt implements TransactionScope {
     }
   }
 
-  /** Throws if the call has ended. It reads the clock because a busy function delays the deadline's timer. */
+  /**
+   * Returns the time until the deadline, or throws if the call has ended. It checks the clock itself, because
+   * a busy transaction function delays the deadline's timer.
+   */
   private timeLeftMs(): number {
     const { engine, patience: waitScope, deadlineMs } = this.call;
     const leftMs = deadlineMs - engine.nowMs();
@@ -289,7 +309,10 @@ export class Attempt implements TransactionScope {
     return Math.max(1, leftMs);
   }
 
-  /** Use of the scope after the function has returned fails the attempt, or throws if that is too late. */
+  /**
+   * Records a use of the scope. A use after the function has returned fails the attempt. If the attempt is
+   * already `finished`, this method throws instead.
+   */
   private noteUse(): void {
     if (this.state === 'returned') this.state = 'unawaited';
     if (this.state === 'finished') throw scopeClosedError();

@@ -1,5 +1,5 @@
-// Failure-branch steps that read the current revision of each key, so that a conflict error can name the
-// changed keys.
+// Builds the steps for a transaction's failure branch that read the current revision of each key, so that a
+// conflict error can name the changed keys.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { RangeStep, Revision } from '../../kv/commands.js';
@@ -8,7 +8,7 @@ import type { TransactionResponse } from '../../wire/clients/responses.js';
 /** The most keys that a conflict error names. */
 export const namedKeysMax = 32;
 
-/** One step per key, in order. */
+/** Returns one read step per key, in the order of `keys`. */
 export function revisionReadSteps(keys: readonly ByteString[]): RangeStep[] {
   return keys.map((start) => {
     return { kind: 'range', start, end: `${start}\x00`, limit: 1, reverse: false, keysOnly: true };

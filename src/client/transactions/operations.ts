@@ -97,7 +97,10 @@ const stepKinds = {
 type StepKind = keyof typeof stepKinds;
 const stepKindNames = Object.keys(stepKinds) as StepKind[];
 
-/** Gets that were inserted for `previous`. Callers see their result as part of the following step's. */
+/**
+ * The get steps that the client inserted to implement `previous`. Callers see the result of such a get as
+ * part of the result of the following step.
+ */
 const previousReads = new WeakSet<Operation>();
 const rangeNames = namesOf<RangeStep['range']>({
   prefix: true,
@@ -112,7 +115,7 @@ const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as 
 
 /** `name` is the transaction's path, for error messages. */
 export function transactionOf(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
-  // Checked on the way down: a transaction may contain itself.
+  // Check the depth before recursing, because a transaction object may contain itself.
   const tooDeep = depthTooLarge(depth);
   if (tooDeep !== undefined) throw tooDeep;
   const { compare, success, failure } = fields(given, transactionNames, name);
@@ -128,7 +131,7 @@ export function transactionOf(given: Transaction, name = 'the transaction', dept
   };
 }
 
-/** The steps of a batch, which only writes. */
+/** Converts the steps of a batch to a transaction. Only write steps are allowed. */
 export function batchOf(given: unknown): TransactionOperation {
   const success = stepsOf(given, 'steps', 'the batch', 1);
   if (success.length === 0) throw check.invalid('the batch must have a step');
@@ -225,7 +228,7 @@ function isWriting(step: Operation): boolean {
 }
 
 function stepsOf(given: unknown, branch: string, name: string, depth: number): Operation[] {
-  // Not by `flatMap`, which takes as long as all checks of a step.
+  // `flatMap` is avoided here, because it costs as much time as validating a step.
   const steps: Operation[] = [];
   listOf(given, `${branch} of ${name}`).forEach((step, at) => {
     steps.push(...stepOf(step, `${branch}[${at}] of ${name}`, depth));
@@ -319,7 +322,7 @@ export function integerOf(given: unknown, name: string): Uint8Array {
   );
 }
 
-/** The range that a step or a function of a transaction reads. */
+/** Validates the range of a range step, or of `scope.range` in a `transact` function. */
 export function rangeStepOf(given: RangeStep['range'], name: string): Omit<RangeOperation, 'kind'> {
   const range = fields(given, rangeNames, name);
   const reverse = check.flagOf(range.reverse, 'reverse');

@@ -1,5 +1,6 @@
-// Transactions as functions: runs attempts until one commits, within the call's deadline and signal. It never
-// retries a commit that may have taken effect, and sends nothing once the call has ended.
+// Implements `transact`: runs the caller's function repeatedly until an attempt commits, the deadline passes
+// or the signal aborts. It never retries a commit that may have taken effect, and sends nothing once the call
+// has ended.
 
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -35,7 +36,8 @@ export async function transact<T>(
     for (let attempts = 1; ; attempts++) {
       const isLast = attempts >= attemptsMax;
       const done = await attempt.run(fn, isLast);
-      // Not raced against the deadline: only the request knows whether it may have taken effect.
+      // The commit is not raced against the deadline, because only the request's own error shows whether the
+      // commit may have taken effect.
       const { revision, changed = [] } = done === undefined ? {} : await attempt.commit(isLast);
       if (done !== undefined && revision !== undefined) return { result: done.result, revision };
       if (isLast) throw conflict(attemptsMax, changed);

@@ -1,5 +1,5 @@
-// Steps with a `ttlMs`. The protocol knows only leases, so such a step carries its TTL until the transaction is
-// sent, and then gets a shared lease in its place.
+// Handles transaction steps that have a `ttlMs`. The protocol supports only leases, so just before the
+// transaction is sent, each TTL is replaced by the id of a shared lease.
 
 import type { LeaseId, TransactionOperation, TransactionStep } from '../../kv/commands.js';
 import * as check from '../arguments.js';
@@ -8,7 +8,7 @@ import type { LeasedStep } from './types.js';
 /** The lease or TTL of a key. */
 export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number };
 
-/** `step` is the step's path, for error messages. */
+/** Validates the `lease` and `ttlMs` of a step. `step` is the step's path, for error messages. */
 export function expiryOf({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
   if (lease === undefined && ttlMs === undefined) return undefined;
   const where = step === undefined ? '' : ` in ${step}`;

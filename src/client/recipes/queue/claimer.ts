@@ -1,7 +1,7 @@
-// Claims items of a queue without racing other clients for them. A client that finds no free item, or meets
-// another client, writes a waiting key. It leaves the oldest items to the waiting keys before its own and
-// claims the ones after them. All clients see the same changes in the same order, so they choose different
-// items.
+// Claims items of a work queue in a way that avoids races between clients. A client that finds no free item,
+// or detects a competing client, announces itself by writing a waiting key. It leaves the oldest items to the
+// clients whose waiting keys are older than its own, and claims the next items. All clients see the same
+// changes in the same order, so they choose different items.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
@@ -22,7 +22,7 @@ export interface Claim {
   readonly token: Revision;
 }
 
-/** One attempt to get items. */
+/** A round is one attempt to claim items for the pending `take` calls. */
 export interface Round {
   readonly lease: LeaseState;
   /** Ends when no call wants an item any more, or the lease is lost. */
@@ -36,9 +36,12 @@ export interface Round {
 
 const pageKeysMin = 32;
 const pageKeysMax = 1_000;
-/** Three ranges of this size stay within what a transaction may read. */
+/**
+ * The limit on the key bytes of one page. Three ranges of this size stay within the read limit of a
+ * transaction.
+ */
 const pageBytesMax = 600_000;
-/** The clients ahead count as dead if they leave a free item unclaimed for this long. */
+/** The clients ahead of this one are presumed dead if they leave a free item unclaimed for this long. */
 const overtakeMs = 500;
 
 export class Claimer {
@@ -46,11 +49,20 @@ export class Claimer {
   readonly #engine: ClientEngine;
   readonly #keys: QueueKeys;
   readonly #pageKeysMax: number;
-  /** How many items the last view had to skip. The next first page is sized by it. */
+  /**
+   * The number of claimed or reserved items in the last view. It determines the size of the first page of the
+   * next read.
+   */
   #skipped = 0;
-  /** The last round met another client or had to wait, so the next one starts with its waiting key. */
+  /**
+   * True if the last round met a competing client or had to wait. The next round then starts by writing a
+   * waiting key.
+   */
   #isContended = false;
-  /** The value of a claim is its number, which distinguishes it from other claims under the same lease. */
+  /**
+   * Numbers the claims. Each claim key stores its number, which distinguishes it from other claims under the
+   * same lease.
+   */
   #claimCount = 0;
 
   constructor(kv: Pick<Kvorum, 'txn' | 'watch'>, engine: ClientEngine, keys: QueueKeys) {
@@ -61,7 +73,10 @@ export class Claimer {
     this.#pageKeysMax = Math.min(pageKeysMax, Math.floor(pageBytesMax / keyBytes));
   }
 
-  /** Reads until `count` items are free beyond the reserved ones, or to the end of the queue. */
+  /**
+   * Reads pages until the view has `count` free items in addition to those reserved for the clients ahead, or
+   * until the queue ends.
+   */
   async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
     for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reserved + count;) {
       const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
@@ -72,7 +87,10 @@ export class Claimer {
     return view;
   }
 
-  /** Claims some of the wanted items, waiting for them if necessary. It may get none. */
+  /**
+   * Claims up to the wanted number of items, waiting for them if necessary. A round may end without any
+   * claim.
+   */
   async take(round: Round): Promise<void> {
     if (!this.#isContended) {
       const view = await round.patience.race(this.readView(round.wanted()));
@@ -84,7 +102,10 @@ export class Claimer {
     await this.#takeInOrder(round);
   }
 
-  /** Resolves with whether all claims succeeded. The last one deletes `waitingKeys`, whatever its result. */
+  /**
+   * Claims the items `ids`, and resolves with true if all claims succeeded. The transaction of the last claim
+   * also deletes `waitingKeys`, whether or not that claim succeeds.
+   */
   async claim(
     ids: readonly string[],
     { lease, onClaim }: Pick<Round, 'lease' | 'onClaim'>,
@@ -110,7 +131,8 @@ export class Claimer {
     try {
       let view = new QueueView(this.#keys);
       const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeys(count))];
-      // Not raced: the key must not be written after it has been deleted below.
+      // This write is not cancelled by the scope. Otherwise it could create the waiting key after the cleanup
+      // below has deleted it.
       const { results, revision } = await retryTxn(this.#kv, { success }, lease);
       view.addPage(results.slice(1), revision, key);
       await scope.race(this.readView(count, view, key));
@@ -118,7 +140,8 @@ export class Claimer {
       let end = await this.#waitForItems(view, key, round);
       while (end === 'stale') {
         view = await scope.race(this.readView(count, new QueueView(this.#keys), key));
-        // Polling restarts the timer of the wait, so a free item that was left alone is taken at once.
+        // Each poll restarts the timer in `#waitForItems`, so that timer might never fire. A free item that
+        // the clients ahead have not claimed is therefore treated as overdue at once.
         end =
           view.freeCount > 0 && view.freeCount <= view.reserved
             ? 'overdue'
@@ -138,9 +161,9 @@ export class Claimer {
   }
 
   /**
-   * `ready`: an item is free beyond the reserved ones. `overdue`: the clients ahead do not take theirs.
-   * `overtaken`: another client has deleted the waiting key for that reason. `stale`: the view must be read
-   * again.
+   * Watches the queue and returns why the wait ended. `ready`: an item is free in addition to the reserved
+   * ones. `overdue`: the clients ahead have not claimed their items in time. `overtaken`: another client
+   * found this client overdue and deleted its waiting key. `stale`: the view must be read again.
    */
   async #waitForItems(
     view: QueueView,
@@ -150,7 +173,8 @@ export class Claimer {
     if (view.freeCount > view.reserved) return 'ready';
     round.onWaiting();
     const engine = this.#engine;
-    // A follower learns of an item later, and the clients after this one would take newer items meanwhile.
+    // Watch on the leader. A follower reports a new item later, and the clients queued after this one would
+    // claim newer items meanwhile.
     const { prefix } = this.#keys;
     const watch = this.#kv.watch({ prefix, startAfter: view.revision, keysOnly: true, readFrom: 'leader' });
     let isOverdue = false;
@@ -160,7 +184,8 @@ export class Claimer {
     });
     try {
       for (let ahead = view.ahead.size; ; ahead = view.ahead.size) {
-        // Those further back wait longer, so that they do not all overtake at once.
+        // A client with more clients ahead of it waits longer, so that the waiting clients do not all
+        // overtake at once.
         if (view.freeCount === 0) alarm.clear();
         else if (!alarm.isSet) alarm.set(engine.nowMs() + overtakeMs * Math.log2(1 + ahead));
         const batch = await round.patience.race(nextOrStall(engine, watch));
@@ -184,8 +209,9 @@ export class Claimer {
   }
 
   /**
-   * `undefined`: another worker was faster. It is retried until its outcome is known, because a claim that its
-   * client does not know of would block the item for as long as the lease lives.
+   * Claims one item. Returns `undefined` if another worker claimed it first. The transaction is retried until
+   * its outcome is known, because a claim that this client is unaware of would block the item for as long as
+   * the lease lives.
    */
   async #claimOne(id: string, lease: LeaseState, deletes: readonly Step[]): Promise<Claim | undefined> {
     const [itemKey, key] = [`${this.#keys.items}${id}`, `${this.#keys.claims}${id}`];

@@ -1,5 +1,5 @@
-// Serves the `take` calls of one client on one queue, in their order. It claims for all of them together under
-// one lease, and revokes the lease when no call waits and no job is open.
+// Serves the `take` calls of one client on one queue, in call order. The dispatcher claims items for all the
+// calls together under one lease, and revokes the lease when no call is waiting and no job is open.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
@@ -17,14 +17,17 @@ export interface DispatcherOptions {
   readonly engine: ClientEngine;
   readonly keys: QueueKeys;
   grant(): Promise<OpenLease>;
-  /** The dispatcher holds nothing any more and must not be used again. */
+  /** Called when the dispatcher shuts down. The dispatcher must not be used afterwards. */
   onRetired(): void;
 }
 
 interface Taker {
-  /** The queue object that was called. */
+  /** The `Queue` object on which `take` was called. */
   readonly owner: object;
-  /** It has seen the queue without an item for it, and outlasts an outage from then on. */
+  /**
+   * True once the call has had to wait for an item. From then on, the call keeps waiting through an outage
+   * instead of failing.
+   */
   hasWaited: boolean;
   resolve(job: OpenJob | undefined): void;
   reject(error: unknown): void;
@@ -41,14 +44,14 @@ export class Dispatcher {
   readonly #waiting = new Set<Taker>();
   /** Calls with `waitMs: 0`. */
   readonly #trying = new Set<Taker>();
-  /** The running loop of each of those two sets. */
+  /** The running `#serve` loop for `#waiting` and for `#trying`, if any. */
   readonly #loops = new Map<Set<Taker>, Promise<void>>();
   /** Open jobs, with the queue object that took each. */
   readonly #jobs = new Map<OpenJob, object>();
   readonly #housekeeping: Alarm;
   #lease: OpenLease | undefined;
   #granting: Promise<OpenLease> | undefined;
-  /** Of the current round for the waiting calls. */
+  /** The cancellation scope of the current claim round for the calls in `#waiting`. */
   #round: WaitScope | undefined;
   /** The current round has found no item and waits. */
   #isWaiting = false;
@@ -85,7 +88,7 @@ export class Dispatcher {
     if (this.#waiting.size + this.#trying.size > 0 || jobs.length < this.#jobs.size) {
       await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
     } else {
-      // Revoking the lease also removes a claim or a waiting key that is still under way.
+      // Revoking the lease also removes any claim or waiting key whose write is still in flight.
       await this.#retire();
     }
   }
@@ -148,7 +151,7 @@ export class Dispatcher {
       const { free, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
       for (const taker of left.slice(free.length)) if (this.#trying.delete(taker)) taker.resolve(undefined);
       if (free.length === 0) return;
-      // After losing a race it moves away from the items that the other clients choose.
+      // After losing a race, start at a random position, to avoid the items that the other clients choose.
       const spare = Math.max(0, free.length - left.length);
       const from = hasLost ? this.#options.engine.drawId() % (spare + 1) : Math.min(reserved, spare);
       const lease = await leased();
@@ -158,7 +161,7 @@ export class Dispatcher {
   }
 
   #deliver(takers: Set<Taker>, claim: Claim, lease: OpenLease): void {
-    // The claim goes with the lease, and another worker may have the item already.
+    // If the lease has ended, the claim is deleted with it, and another worker may already have the item.
     if (!lease.isAlive) return;
     const job = new OpenJob(this.#options.kv, claim, lease, (ended) => {
       this.#jobs.delete(ended);
@@ -210,7 +213,8 @@ export class Dispatcher {
     if (this.#isIdle) return this.#retire();
     const jobs = [...this.#jobs.keys()];
     if (jobs.length === 0) return;
-    // An application may finish a job in a transaction of its own, without calling `done`.
+    // Find jobs whose claim key is gone. An application may finish a job in its own transaction, without
+    // calling `done`.
     const claims = await this.#lease?.keys().then(
       (keys) => new Set(keys),
       () => undefined,

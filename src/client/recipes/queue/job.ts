@@ -1,4 +1,5 @@
-// A claimed item of a queue, from its claim until it is done or given back.
+// Implements `Job`, the worker's handle on a claimed queue item. The worker either completes the job, which
+// deletes the item, or gives it back to the queue.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
@@ -31,14 +32,16 @@ export class OpenJob implements Job {
   }
 
   get signal(): AbortSignal {
-    // `isAlive` looks at the clock, so this is right in a process that has just been resumed.
+    // `isAlive` checks the clock, so the signal is correct even if the process was just resumed and its
+    // timers have not run yet.
     if (!this.#isOver && !this.lease.isAlive) this.abort(this.lease.signal.reason);
     return this.#controller.signal;
   }
 
   async done(options: WriteOptions = {}): Promise<void> {
     const { key, token } = this;
-    // A write has one guard. Where that is the caller's, the claim must hold all the same.
+    // A write can have only one guard. If the caller supplies the guard, the compare still verifies that the
+    // claim exists.
     const { succeeded } = await commit(
       this.#kv,
       {
@@ -59,7 +62,8 @@ export class OpenJob implements Job {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // Other jobs may keep the lease alive, so the claim would not expire.
+    // Keep retrying in the background after a failure. Other jobs may keep the lease alive, so the claim
+    // would not expire by itself.
     await this.giveBack().catch(() => void this.#giveBackEventually());
   }
 

@@ -1,6 +1,10 @@
-// The keys of a queue.
+// Defines the key layout of a work queue: its items, the claims on them, and the keys that announce waiting
+// clients.
 
-/** `id`: the stamp that ends the key of an item. */
+/**
+ * The key prefixes of one queue. Below, `<id>` is the unique suffix that `putStamped` appends to the key of
+ * an item.
+ */
 export class QueueKeys {
   readonly prefix: string;
   /** `<name>/items/<id>` holds the value. */

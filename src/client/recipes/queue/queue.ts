@@ -1,5 +1,6 @@
-// Queues: each item goes to one worker at a time, the oldest first, and stays until that worker is done. A
-// worker claims an item under a lease, so the item returns when the worker dies.
+// Implements work queues. Items are delivered oldest first, each to one worker at a time, and an item stays
+// in the queue until its worker completes it. A worker claims an item under a lease, so the item becomes
+// available again if the worker dies.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
@@ -14,9 +15,12 @@ import type { QueueKeys } from './keys.js';
 export interface QueueCalls {
   readonly kv: Pick<Kvorum, 'txn'>;
   readonly keys: QueueKeys;
-  /** The dispatcher that all objects of this queue share. It is created on demand. */
+  /**
+   * Returns the dispatcher that this client's `Queue` objects with the same name and TTL share. It is created
+   * on demand.
+   */
   dispatcher(): Dispatcher;
-  /** Validates the options and returns what ends the wait. */
+  /** Validates the options of `take` and returns the cancellation scope for its wait. */
   scope(options: TakeOptions): WaitScope;
 }
 

@@ -1,5 +1,6 @@
-// What a client knows of a queue: the oldest unclaimed items, and the clients that wait ahead of it. The view
-// only chooses which items to try. The claim transaction alone decides who gets one.
+// A client's local view of a queue: the oldest unclaimed items, and the clients that wait ahead of this
+// client. The view is only used to choose which items to try. The claim transaction alone decides which
+// client gets an item.
 
 import type { Revision } from '../../../kv/commands.js';
 import type { Entry } from '../../entry.js';
@@ -8,9 +9,12 @@ import type { WatchEvent } from '../../watch/types.js';
 import type { QueueKeys } from './keys.js';
 
 export class QueueView {
-  /** Of the first page. Replaying the changes after it brings all pages up to date. */
+  /**
+   * The revision at which the first page was read. Replaying the changes after this revision brings all pages
+   * up to date.
+   */
   revision: Revision = 0;
-  /** Items follow the last page that was read. */
+  /** Whether more items follow the last page that was read. */
   hasMore = true;
   /** The waiting keys ahead of this client, with the number of items that each asks for. */
   readonly ahead = new Map<string, number>();
@@ -44,18 +48,25 @@ export class QueueView {
     return sum;
   }
 
-  /** The reads for the next page. They omit values, a few of which may exceed what a transaction can read. */
+  /**
+   * Returns the steps that read the next page. They read only keys, because a few large values could exceed
+   * the read limit of a transaction.
+   */
   nextPage(limit: number): readonly Step[] {
     const { items, claims, waiting } = this.#keys;
     const from = this.#last === undefined ? '' : `${this.#last}\0`;
-    // Each claim is of an item, so those of a page of items are within a page of claims.
+    // Every claim belongs to an item, so a page of claims with the same start and limit includes all claims
+    // on this page of items.
     const prefixes = this.#last === undefined ? [items, claims, waiting] : [items, claims];
     return prefixes.map((prefix) => ({
       range: { start: prefix + from, end: `${prefix.slice(0, -1)}0`, limit, keysOnly: true },
     }));
   }
 
-  /** `ownKey`: the waiting key of this client, which is not ahead of it. */
+  /**
+   * Adds the results of the `nextPage` steps to the view. `ownKey` is this client's waiting key: only older
+   * waiting keys count as ahead.
+   */
   addPage([items, claims, waiting]: readonly StepResult[], revision: Revision, ownKey?: string): void {
     const idsOf = (prefix: string, entries: readonly Entry[] = []): string[] =>
       entries.map(({ keyText }) => keyText.slice(prefix.length));
@@ -74,7 +85,7 @@ export class QueueView {
     }
   }
 
-  /** Only for a view that was read to its end. */
+  /** Applies a watch event. The view must have been read to the end of the queue. */
   apply({ kind, keyText }: WatchEvent): void {
     const { items, claims } = this.#keys;
     if (keyText.startsWith(items)) {
