@@ -33,7 +33,7 @@ type ProcessEvent =
   | {
       readonly kind: 'descriptorsPlanned';
       readonly clientsMax: number;
-      /** `clientsMax` is the configured value, not lowered by the descriptor limit. */
+      /** True if `clientsMax` is the configured value, and was not lowered by the descriptor limit. */
       readonly isWhole: boolean;
       readonly strangersMax: number;
       readonly reserved: number;
@@ -79,7 +79,10 @@ type FileEvent =
   | { readonly kind: 'certificatesRead'; readonly daysLeft: number }
   /** The reload failed and the previous certificates stay in use. */
   | { readonly kind: 'certificatesRefused'; readonly error: string }
-  /** With `authority` (its subject) and `fingerprint`, a CA certificate expires; without, the node's own. */
+  /**
+   * A certificate is about to expire. If `authority` (the subject) and `fingerprint` are set, it is a CA
+   * certificate; otherwise it is the node's own.
+   */
   | {
       readonly kind: 'certificateEnds';
       readonly daysLeft: number;
@@ -130,7 +133,7 @@ type CorruptionEvent =
       readonly lastIndex: LogIndex;
     }
   | { readonly kind: 'votesAgain' }
-  /** Another member has lost what it acknowledged. */
+  /** Another member has lost log entries that it had acknowledged. */
   | { readonly kind: 'peerReset'; readonly peer: NodeId };
 
 type LeadershipEvent =

@@ -10,13 +10,13 @@ import { readLocalMember, type LocalMember } from './lifecycle/join.js';
 import { systemClock, systemEntropy } from './platform.js';
 import { makeToken, tokenTtl } from './members/token.js';
 
-/** As `readLocalMember`. */
+/** Calls `readLocalMember` on the directory at this path. */
 export function localMemberAt(dataDirectory: string): LocalMember | undefined {
   refuseLegacyDirectory(dataDirectory);
   return readLocalMember(new NodeDisk(dataDirectory));
 }
 
-/** As `checkNoMember`. */
+/** Calls `checkNoMember` on the directory at this path. */
 export function checkNoMemberAt(dataDirectory: string): void {
   refuseLegacyDirectory(dataDirectory);
   checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));

@@ -132,7 +132,7 @@ export async function startServer(given: ServerOptions): Promise<RunningServer> 
   const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
-  // Before the lock is taken, which writes to the directory.
+  // Check this first, because taking the lock writes to the directory.
   refuseLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   const listen = listenOf(options, address);

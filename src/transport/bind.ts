@@ -7,7 +7,7 @@ import type { TransportEvent } from './events.js';
 
 export interface Binding {
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to bind. 0 means any free port. */
   readonly port: number;
   readonly report: Report<TransportEvent>;
 }

@@ -1,6 +1,6 @@
-// The shared memory budget of all connections: unsent messages, unhandled messages and partly received ones.
-// Per-connection limits are not enough when thousands of connections reach them. This file selects the
-// connections to close; the network closes them.
+// Enforces the memory budget that all connections share for unsent, unhandled and partly received messages.
+// Per-connection limits are not enough when thousands of connections reach their limit at once. This file
+// selects the connections to close; the network closes them.
 
 export interface BufferHolder {
   /** Computed on each access. */

@@ -1,10 +1,11 @@
-// Paces inbound TLS handshakes. Each blocks the event loop for a few milliseconds, so starts are spaced out
-// and concurrency is limited: a connection flood must not delay established connections.
+// Paces inbound TLS handshakes. Each one blocks the event loop for a few milliseconds, so starts are spaced
+// out and concurrency is limited: a connection flood must not delay established connections.
 //
-// Connections from members' addresses get every second start, and no more while others wait, because an
-// address proves nothing. Among the others, the address with the fewest pending handshakes goes first, so one
-// address cannot starve the rest. Within an address the newest goes first: under overload, admission control
-// (admission.ts) evicts the oldest, so their handshakes would be wasted.
+// Connections from members' addresses get every second start. They get no larger share while other
+// connections wait, because an address does not prove membership. Among the other connections, the address
+// with the fewest pending handshakes goes first, so one address cannot starve the rest. Within an address the
+// newest connection goes first: under overload, admission control (admission.ts) evicts the oldest, so their
+// handshakes would be wasted.
 
 import type { Socket } from 'node:net';
 import { originOf } from './admission.js';
@@ -25,8 +26,8 @@ const pauseMs = 3;
  */
 const arrivalsMsMax = 20;
 /**
- * A handshake that takes longer is waiting for the remote side. That costs no CPU, so it stops counting as
- * running.
+ * A handshake that takes longer than this is waiting for the remote side. Waiting costs no CPU time, so the
+ * handshake stops counting as running.
  */
 const busyMsMax = 100;
 

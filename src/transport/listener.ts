@@ -21,7 +21,7 @@ import type { TlsAuthenticator } from './tls-policy.js';
 
 export interface ListenerOptions {
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to bind. 0 means any free port. */
   readonly port: number;
   readonly report: Report<TransportEvent>;
   /** The plain HTTP routes. Called by `listen`. */

@@ -40,8 +40,8 @@ export class TlsAuthenticator {
   private policy: TlsPolicy;
   private readonly certificates = new WeakMap<TLSSocket, X509Certificate>();
   /**
-   * Cached, because creating a context costs as much as a handshake and a member that is down is redialed
-   * often.
+   * The TLS context for outbound connections. It is cached, because creating one costs as much as a handshake
+   * and a member that is down is redialed often.
    */
   private dialing: SecureContext | undefined;
 
@@ -148,8 +148,8 @@ export class TlsAuthenticator {
   }
 
   /**
-   * Cached, because on Node 20 a client gets the server's certificate only once: each later call returns the
-   * next one in the chain.
+   * Returns the remote certificate. The result is cached, because on Node 20 a client gets the server's
+   * certificate only once: each later call returns the next one in the chain.
    */
   private certificateOf(socket: TLSSocket): X509Certificate | undefined {
     const certificate = this.certificates.get(socket) ?? socket.getPeerX509Certificate();
@@ -171,7 +171,10 @@ export class TlsAuthenticator {
     throw certificateRejection(leaf, 'the trusted CA above it has expired or is not valid yet');
   }
 
-  /** Includes the CAs of the CA file: a peer must not escape the deny list by leaving one out. */
+  /**
+   * Builds the peer's certificate chain, using the CAs of the local CA file too. Otherwise a peer could
+   * escape the deny list by omitting a denied CA from the chain that it presents.
+   */
   private chainOf(leaf: X509Certificate): Chain {
     return buildPeerChain(leaf, this.policy.credentials.cas);
   }

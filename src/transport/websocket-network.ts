@@ -20,7 +20,7 @@ import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
 export interface WebSocketNetworkOptions {
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to bind. 0 means any free port. */
   readonly port: number;
   readonly report: Report<TransportEvent>;
   /** The plain HTTP routes. Called by `listen`. */
@@ -56,7 +56,7 @@ export class WebSocketNetwork implements Network {
   private readonly dialers = new Map<NodeId, Dialer>();
   /** The dialer of a dialed link that is open. */
   private readonly dialedBy = new Map<LinkId, Dialer>();
-  /** Every WebSocket until it is fully closed, also those whose link is gone already. */
+  /** Every WebSocket that is not fully closed yet, including those whose link has already ended. */
   private readonly webSockets = new Set<WebSocket>();
   private readonly livenessTimer: NodeJS.Timeout;
   private checkedGroup = 0;
@@ -111,7 +111,10 @@ export class WebSocketNetwork implements Network {
     return this.stopping;
   }
 
-  /** A second `dial` with the same address changes nothing; with another one it replaces the link. */
+  /**
+   * Starts dialing the peer. A second call with the same address changes nothing; a call with another address
+   * replaces the link.
+   */
   dial(peerId: NodeId, address: string): void {
     this.currentHandler();
     if (this.stopping !== undefined || this.dialers.get(peerId)?.address === address) return;
@@ -338,7 +341,7 @@ export class WebSocketNetwork implements Network {
   }
 }
 
-/** The message must fit into a WebSocket close reason. */
+/** Builds the error for a client that gets no slot. The message must fit into a WebSocket close reason. */
 function clientLimitError(
   reason: NoSlotReason,
   limits: TransportLimits,

@@ -41,15 +41,17 @@ export interface Caller {
   readonly limits: CallerLimits;
   /** The source address, for per-address limits. Empty for this machine, which is exempt from them. */
   readonly address: string;
-  /** Whether it can decode a session slot in a response. An older client would close its connection. */
+  /**
+   * Whether the caller can decode a session slot in a response. An older client would close its connection.
+   */
   readonly knowsSlots: boolean;
-  /** Whether it can decode the health field of a status response. Default false. */
+  /** Whether the caller can decode the health field of a status response. Default false. */
   readonly knowsHealth?: boolean;
   /** The caller has disconnected. Responses to it are dropped. */
   readonly isGone: boolean;
   /**
-   * Bytes that its connection can accept now. At 0 or less, wait until it has drained. Responses queued in
-   * the current tick are not counted yet.
+   * Bytes that the caller's connection can accept now. At 0 or less, wait until the connection has drained.
+   * Responses queued in the current tick are not counted yet.
    */
   readonly writableBytes: number;
   /** Whether the caller has cancelled this request. */
@@ -115,8 +117,8 @@ export function errorResponse(
 }
 
 /**
- * Whether the error shows that this node's disk is corrupt or failing. It must stop the node instead of
- * becoming a response.
+ * Whether the error shows that this node's disk is corrupt or failing. Such an error must stop the node
+ * instead of becoming a response.
  */
 export function isStorageFailure(error: unknown): boolean {
   return KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');

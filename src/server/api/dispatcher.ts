@@ -25,7 +25,7 @@ export interface DispatchTargets {
   readonly backups: StreamTopic;
 }
 
-/** `topics` are those that exist without a replica. */
+/** The inherited `topics` are the stream topics that are available even while the node has no replica. */
 export interface DispatcherOptions extends StreamsOptions {
   /** The services of the current replica; `undefined` until the node has one. */
   services(): DispatchTargets | undefined;

@@ -32,9 +32,9 @@ const runningMax = 16;
 const callerRunningMax = 4;
 
 /**
- * Bytes being read from the store at once, over all reads. A single larger piece is allowed. Log syncs share
- * the small thread pool and results are verified on the event loop, so neither may queue up after megabytes
- * of reads.
+ * The limit on bytes being read from the store at once, over all reads. A single larger piece is allowed.
+ * Reads share the small thread pool with log syncs, and their results are verified on the event loop. The
+ * limit keeps megabytes of reads from delaying either.
  */
 const readingBytesMax = 2 * 1_048_576;
 
@@ -69,7 +69,7 @@ const readTooSlowly = new KvorumError(
 
 export class HeavyReads {
   private readonly options: HeavyReadsOptions;
-  /** In round-robin order. */
+  /** The queue of each caller, in round-robin order. */
   private readonly queues = new Map<Caller, CallerQueue>();
   private runningCount = 0;
   private waitingCount = 0;
@@ -119,7 +119,10 @@ export class HeavyReads {
     if (this.checkTimer !== undefined) this.options.timers.clear(this.checkTimer);
   }
 
-  /** Deferred to a new tick, so that earlier responses have been sent and count against the send buffers. */
+  /**
+   * Starts queued reads in a new tick, so that earlier responses have been sent and count against the send
+   * buffers.
+   */
   private scheduleBegin(): void {
     if (this.isBeginDue || this.halted) return;
     this.isBeginDue = true;
@@ -219,7 +222,8 @@ export class HeavyReads {
   private dropAborted(queue: CallerQueue): void {
     const nowMs = this.options.clock.nowMs();
     const kept = queue.waiting.findIndex((read) => abortReason(read, nowMs) === undefined);
-    // The common case. It avoids copying a long queue for each read that starts.
+    // Usually the first read is still valid. Returning early avoids copying a long queue for each read that
+    // starts.
     if (kept === 0) return;
     this.rejectAll(queue, kept < 0 ? queue.waiting : queue.waiting.slice(0, kept), nowMs);
     queue.waiting = kept < 0 ? [] : queue.waiting.slice(kept);

@@ -13,8 +13,8 @@ import { anonymous, type Caller } from './caller.js';
 
 /**
  * Returns the error for a command that this format level does not support, or `undefined`. `isNewest` means
- * that no higher level has been acknowledged. A new leader knows that only after it has applied everything
- * committed before its term.
+ * that the cluster has acknowledged no level above `formatLevel`. A new leader can be sure of this only after
+ * it has applied everything committed before its term.
  */
 export function checkCommandLevel(
   command: ClientCommand,
@@ -22,8 +22,9 @@ export function checkCommandLevel(
   isNewest: boolean,
   { commandLevels }: Software,
 ): KvorumError | undefined {
-  // The client was given a slot, so the level has been upgraded and this node is stale. That holds even with
-  // `isNewest`: the node may have been deposed without noticing. `UNSUPPORTED` would fail the write for good.
+  // The client was given a session slot, so the cluster's level has been upgraded and this node is stale.
+  // This is true even with `isNewest`, because the node may have been deposed without noticing. The error is
+  // retryable, since `UNSUPPORTED` would fail the write permanently.
   if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
     return new KvorumError(
       'UNAVAILABLE',

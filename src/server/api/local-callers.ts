@@ -1,6 +1,6 @@
-// Requests and streams from within the node's process. A remote client learns from its closed connection that
-// the replica has ended. A local caller has no connection, so its pending requests and open streams are
-// tracked here and end with `UNAVAILABLE`.
+// Handles requests and streams from callers within the node's process. A remote client learns from its closed
+// connection that the replica has ended. A local caller has no connection, so its pending requests and open
+// streams are tracked here and end with `UNAVAILABLE`.
 
 import { KvorumError } from '../../base/errors.js';
 import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
@@ -41,7 +41,10 @@ class LocalLink implements StreamCaller {
   readonly address: string;
   readonly knowsSlots: boolean;
   readonly knowsHealth: boolean;
-  /** Keyed by an internal id, so that a caller that reuses an id still gets one response per request. */
+  /**
+   * The pending requests. They are keyed by an internal id, so that a caller that reuses an id still gets one
+   * response per request.
+   */
   readonly pending = new Map<number, Pick<RequestFrame, 'kind' | 'requestId'>>();
   readonly streamIds = new Set<number>();
   lastRequestId = 0;

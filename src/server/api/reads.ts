@@ -70,7 +70,8 @@ export interface ReadsOptions {
   readonly pendingReadsMax: number;
   readonly sliceMs: Millis;
   /**
-   * Random, so that a response meant for an earlier process of this node is not mistaken for a current one.
+   * The first ReadIndex request id. It is random, so that a response meant for an earlier process of this
+   * node is not mistaken for a current one.
    */
   readonly firstRequestId: number;
   /**
@@ -89,8 +90,8 @@ const smallValueBytes = 16_384;
 const tickValueBytesMax = 1_048_576;
 
 /**
- * Reads that may wait for a revision this node has not reached. The limit keeps them from using up
- * `pendingReadsMax`.
+ * The limit on reads that wait for a revision that this node has not reached. It keeps such reads from using
+ * up `pendingReadsMax`.
  */
 const revisionWaitersMax = 1_024;
 /** The same limit per caller: a quarter of the node's. */
@@ -102,7 +103,7 @@ const callerRevisionWaitersMax = 256;
  * which leaves the other half for a healthier node.
  */
 const waitMsMax = 3_000;
-/** The same limit for a read that waits only for a revision. A healthy follower lags only briefly. */
+/** Like `waitMsMax`, for a read that waits only for a revision. A healthy follower lags only briefly. */
 const revisionWaitMsMax = 500;
 
 /** How often the deadlines of waiting reads are checked. */
@@ -263,7 +264,7 @@ export class Reads {
     if (this.waitingTimer !== undefined) this.options.timers.clear(this.waitingTimer);
   }
 
-  /** Keeps a timer running to expire reads, as long as any wait for confirmation or for apply. */
+  /** Keeps a timer running to expire reads, as long as any read waits for confirmation or for apply. */
   private armDeadlineTimer(): void {
     if (this.waitingTimer !== undefined || this.halted) return;
     if (this.rounds.size === 0 && this.waitingForIndex.length === 0) return;

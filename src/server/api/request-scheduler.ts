@@ -12,7 +12,7 @@ import type { OpenMessage } from '../../wire/messages.js';
 export const tickFramesMax = 1_024;
 /** Frames handled for one connection before moving on to the next. */
 const shareFrames = 128;
-/** Decoding this many frames costs as much as handling one. */
+/** Decoding this many frames is charged to the tick's budget like handling one frame. */
 const unpackedFrames = 8;
 /** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
 const smallBytesMax = 4_096;
@@ -53,7 +53,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   private readonly options: RequestSchedulerOptions<Connection>;
   /** The remaining frame budget of this tick. */
   private budget = tickFramesMax;
-  /** In round-robin order. */
+  /** The inbox of each connection, in round-robin order. */
   private readonly inboxes = new Map<Connection, Inbox>();
   private partialCount = 0;
   private isSliceDue = false;

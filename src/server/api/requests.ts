@@ -245,7 +245,8 @@ export class Requests {
       if (error === undefined) {
         caller.respond({ kind: 'written', requestId, code, revision, count, current: record });
       } else if (KvorumError.is(error) && !isStorageFailure(error)) {
-        // The write was not executed and never will be. A retry gets the conflict response.
+        // The condition failed, so the write was not executed and never will be. A retry gets the conflict
+        // response.
         caller.respond(
           errorResponse(
             requestId,

@@ -62,7 +62,7 @@ export class StatusRequests {
       else this.countOf.delete(caller);
       if (caller.isGone) continue;
       status ??= this.options.status();
-      // An older client would close its connection over a longer response.
+      // Send the health field only to clients that can decode it. An older client would close its connection.
       const later = caller.knowsHealth === true ? { health: (health ??= this.options.health()) } : {};
       caller.respond({ kind: 'status', requestId, status, ...later });
       sent++;

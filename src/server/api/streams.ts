@@ -158,8 +158,8 @@ export class Streams {
         `stream ${requestId} cannot be opened: stream ids must ascend, and the last one was ${reader.lastId}`,
       );
     }
-    // Streams over the limit stay until their error is sent. Disconnect a client that does not read even
-    // those.
+    // A stream that exceeds the limit stays in the table until its error has been sent. Disconnect a client
+    // that does not even read these errors.
     if (reader.streams.size >= 2 * caller.limits.streamsMax) {
       throw new KvorumError(
         'OVERLOADED',
@@ -367,7 +367,7 @@ export class Streams {
     if (reader === undefined || id > reader.lastId) {
       throw new KvorumError('PROTOCOL', `stream ${id} was never opened on this connection`);
     }
-    // A missing stream has ended, and the client did not know that yet.
+    // If the stream is missing, it ended before the client learned of that.
     return reader.streams.get(id);
   }
 

@@ -71,12 +71,14 @@ class Client implements StreamCaller {
   readonly link: LinkId;
   readonly requests: PendingRequests;
   isHandshakeDone = false;
-  /** Speaks protocol 2: its requests are refused until the handshake timeout closes the connection. */
+  /**
+   * The client speaks protocol 2. Its requests are refused until the handshake timeout closes the connection.
+   */
   isOutdated = false;
   knowsSlots = false;
   knowsHealth = false;
   isGone = false;
-  /** It has sent no request since the current search for idle clients started. */
+  /** The client has sent no request since the current search for idle clients started. */
   isQuiet = false;
   outbox: ServerFrame[] = [];
   private readonly clients: Clients;

@@ -94,7 +94,7 @@ interface Contents {
 class DataDirCopy {
   private readonly options: OfflineBackupOptions;
   private readonly disk: NodeDisk;
-  /** Written by release a046669. */
+  /** Whether the data directory has the legacy format, which release a046669 wrote. */
   private readonly isLegacy: boolean;
   /** Cleanup steps, run in reverse order. */
   private readonly cleanups: (() => Promise<void>)[] = [];
@@ -196,7 +196,10 @@ class DataDirCopy {
   }
 }
 
-/** LevelDB takes a truncated file for a torn write and opens an older state, which the log no longer continues. */
+/**
+ * Runs `openLog`, and reports a gap between the store and the log as a truncated store. LevelDB treats a
+ * truncated file as a torn write and opens an older state, so the store then ends before the log begins.
+ */
 function blameStoreForGap<T>(store: string, openLog: () => T): T {
   try {
     return openLog();

@@ -1,4 +1,5 @@
-// Makes sure that no node writes to a data directory while an offline backup reads it, without writing to it.
+// Makes sure that no node writes to a data directory while an offline backup reads it. The guard itself does
+// not write to the data directory.
 
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -35,7 +36,8 @@ async function tryLock(dataDirectory: string): Promise<DirectoryLock | undefined
   try {
     return await lockForReading(dataDirectory, scratch);
   } finally {
-    // The lock belongs to the open file. Removing the rest at once leaves nothing behind after a kill.
+    // The lock is held by the open file, so the scratch directory is no longer needed. Removing it now leaves
+    // nothing behind if the process is killed.
     await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
 }

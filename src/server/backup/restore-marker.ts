@@ -1,5 +1,6 @@
-// The file that marks a data directory from the start of a restore until the node is a member of the restored
-// cluster. Without it, a node that is restarted without `--restore` would look new and form an empty cluster.
+// Manages the restore marker, a file that exists in a data directory from the start of a restore until the
+// node is a member of the restored cluster. Without the marker, a node that is restarted without `--restore`
+// would look new and bootstrap an empty cluster.
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -7,7 +8,7 @@ import { readClusterRecord } from '../cluster/cluster-record.js';
 
 const markerPath = 'RESTORING';
 
-/** Durable when it returns. Returns false if an earlier restore had left the marker. */
+/** Writes the marker durably. Returns false if an earlier restore had already left the marker. */
 export function markRestore(disk: Disk): boolean {
   const isNew = !disk.existsSync(markerPath);
   if (isNew) {

@@ -21,7 +21,10 @@ export interface ClusterRecord {
   readonly state: 'forming' | 'formed';
   readonly formation: BootstrapRecord;
   readonly secret: ClusterSecret;
-  /** `current.json` has existed since bootstrap. Not set in directories that earlier builds bootstrapped. */
+  /**
+   * True if `current.json` has existed since bootstrap, so that its absence is corruption. Not set in
+   * directories that earlier builds bootstrapped.
+   */
   readonly namesPair?: boolean;
   /** The member id of a node that joined an existing cluster. */
   readonly memberId?: NodeId | undefined;

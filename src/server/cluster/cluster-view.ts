@@ -30,8 +30,8 @@ interface ReportedMembers {
   readonly index: LogIndex;
   readonly members: ClusterMembers;
   /**
-   * The entry is uncommitted, and either a member was unreachable at its address in it or the reporting peer
-   * has withdrawn it.
+   * The addresses in this uncommitted entry are not trusted: a member was unreachable at the address that the
+   * entry gives, or the reporting peer no longer reports the entry.
    */
   isSuspect: boolean;
 }
@@ -132,7 +132,7 @@ export class ClusterView {
     return this.addresses.get(nodeId) ?? member?.address;
   }
 
-  /** The nodes that a restore admits and that have never been members. */
+  /** The nodes that may join a restored cluster without a token and have never been members. */
   get notJoined(): NodeId[] {
     const { members, removed } = this.current;
     const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
@@ -201,8 +201,8 @@ export class ClusterView {
   recordClaim(from: NodeId, claim: MembersClaim | undefined): boolean {
     const before = this.reported;
     if (claim === undefined) {
-      // Stop dialing by the earlier report, but keep it for `voters`: a member with a corrupt log also
-      // reports no change, so a repair must still wait.
+      // Stop dialing the addresses in the member's earlier report, but keep the report for `voters`. A member
+      // with a corrupt log also reports no change, so a repair must still wait for the voters in that report.
       const earlier = this.uncommitted.get(from);
       if (earlier !== undefined) earlier.isSuspect = true;
       return this.reported !== before;

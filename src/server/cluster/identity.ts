@@ -1,5 +1,5 @@
-// Pure identity checks for this node and its peers. All rules are here so that the log, the rejected peer and
-// the operator get the same message.
+// Checks the identity of this node and its peers, with pure functions. All rules are here so that the log,
+// the rejected peer and the operator get the same message.
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -54,8 +54,9 @@ export function checkPeer(
     );
   }
   if (bootstrap === undefined) return checkPeerBeforeBootstrap(own, hello, reject);
-  // An empty node cannot authenticate. All others prove their membership and instance id later in the
-  // handshake (server/peers/peers.ts), so they pass here: this node may not know yet that they joined.
+  // Only empty nodes are checked below, because they cannot authenticate. All other nodes prove their
+  // membership and instance id later in the handshake (server/peers/peers.ts). They pass here, since this
+  // node may not know yet that they have joined.
   if (hello.instanceId === undefined || view.mayJoin(hello.nodeId, hello.instanceId)) return undefined;
   if (bootstrap.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {
     return reject(
@@ -119,7 +120,9 @@ export function checkPeerLevel(
   };
 }
 
-/** `FORMAT` when this node's software is too old for the store of a peer; `undefined` when it is not. */
+/**
+ * Returns a `FORMAT` error if this node's software is too old for the peer's store; otherwise `undefined`.
+ */
 export function outdatedBy(
   { nodeId, formatLevelMax }: LocalIdentity,
   peer: { readonly nodeId: NodeId; readonly formatLevel: number },

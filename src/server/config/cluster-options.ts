@@ -1,4 +1,5 @@
-// A cluster configuration that a program builds by hand for `startServer`, and the defaults that complete it.
+// Defines the cluster configuration that a program can pass to `startServer` instead of a cluster file, and
+// fills in its defaults.
 
 import type { ClusterConfig } from './cluster-file.js';
 import { defaultNodeConfig, nodeSettings, type NodeConfig, type SettingGroup } from './node-config.js';
@@ -15,7 +16,7 @@ export interface ClusterOptions extends Omit<ClusterConfig, 'listenOf' | 'node'>
   readonly node?: NodeOptions;
 }
 
-/** Fills in what is left out. A complete, valid configuration keeps all its values. */
+/** Fills in defaults for the omitted settings. A complete, valid configuration keeps all its values. */
 export function completeCluster({ listenOf = new Map(), node = {}, ...rest }: ClusterOptions): ClusterConfig {
   const groups = (Object.keys(nodeSettings) as SettingGroup[]).map(
     (group) => [group, { ...defaultNodeConfig[group], ...node[group] }] as const,

@@ -29,10 +29,11 @@ const { cacheBytesMax: cache, groupBytesMax: group } = nodeSettings.store;
 const { entryCacheBytesMax: entries } = nodeSettings.raft;
 
 /**
- * Explicit settings are never changed. Without a budget, the other parts have their defaults and the budget
- * is their sum. With one, memtables and the entry cache shrink with it but never grow (larger memtables slow
- * a restart, and more entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG`
- * if the budget is out of bounds or the parts do not fit.
+ * Divides the budget among its parts. Explicit settings are never changed. Without a budget, the unset parts
+ * have their defaults and the budget is the sum of the parts. With a budget, the memtables and the entry
+ * cache shrink to fit it but never grow beyond their defaults (larger memtables slow a restart, and more
+ * entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG` if the budget is
+ * out of bounds or the parts do not fit.
  */
 export function divideMemory(options: MemoryOptions): MemoryBounds {
   const { budgetBytes } = options;

@@ -1,4 +1,5 @@
-// Chooses the Raft timeouts that a configuration leaves out, so that they fit the ones it sets.
+// Derives the Raft timeouts that a configuration omits, so that they are consistent with the timeouts that it
+// sets.
 
 import { raftSettings, type RaftConfig } from '../../raft/config.js';
 
@@ -10,8 +11,9 @@ export type RaftTimeouts = Pick<RaftConfig, (typeof names)[number]>;
 const heartbeatsPerElection = 3;
 
 /**
- * A timeout that is set is never changed. The others keep their defaults if those fit; otherwise they are
- * derived from what is set. Timeouts that contradict each other are left for `validateRaftConfig` to report.
+ * Returns a complete set of timeouts. A given timeout is never changed. An omitted timeout keeps its default
+ * if that is consistent with the given ones, and is otherwise derived from them. Given timeouts that
+ * contradict each other are left for `validateRaftConfig` to report.
  */
 export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
   const {
@@ -47,8 +49,8 @@ export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts
 }
 
 /**
- * For a configuration built as `{ ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 }`, where a timeout
- * that equals its default counts as left out.
+ * Like `fitRaftTimeouts`, but treats a timeout that equals its default as omitted. This suits a configuration
+ * built as `{ ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 }`.
  */
 export function fitChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
   const changed = names.filter((name) => given[name] !== raftSettings[name].default);

@@ -15,7 +15,10 @@ import { verifyCertificate, type IdentityRules } from '../../certificates/verify
 import { decodeText, type NamedText } from '../../certificates/pem.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
 
-/** Each is absolute or relative to the `folder` of `TlsConfig`, and `{id}` in it stands for the node's id. */
+/**
+ * The paths of the TLS files. Each path is absolute or relative to the `folder` of `TlsConfig`, and `{id}` in
+ * a path stands for the node's id.
+ */
 export interface TlsFiles {
   /** The trusted CAs. Default: `ca.crt`. */
   readonly ca?: string | undefined;
@@ -93,7 +96,10 @@ export function loadTlsPolicy(
   return { credentials, rules, clients: tls.clients };
 }
 
-/** The valid lines of the deny list, whatever is wrong with other lines or files. Throws `CONFIG`. */
+/**
+ * Returns the valid lines of the deny list, even if other lines or other TLS files are invalid. Throws
+ * `CONFIG`.
+ */
 export function loadDenied(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> {
   return parseDenyList(readDenyList(tls, nodeId), tls.cluster).entries;
 }
@@ -122,7 +128,10 @@ function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
   };
 }
 
-/** OpenSSL has rules of its own, such as which signature digests are too weak. */
+/**
+ * Checks that OpenSSL accepts the credentials. It has rules of its own, such as which signature digests are
+ * too weak.
+ */
 function checkOpenSslAccepts(credentials: Credentials, path: string): void {
   try {
     createSecureContext(credentials.forTls());

@@ -62,7 +62,10 @@ export interface BootOptions {
   readonly env: ServerEnv;
   /** The member id. */
   readonly nodeId: NodeId;
-  /** The name in the data directory, if it differs from `nodeId`. A name is never reused as an id. */
+  /**
+   * The node's name in the data directory, if it differs from `nodeId`. A member id is never reused, so a
+   * node that joins under a previously used name gets a different id.
+   */
   readonly name?: string | undefined;
   readonly config: NodeConfig;
   readonly software: Software;
@@ -92,7 +95,8 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
     checkKnownLevel(record.formation.formatLevel, software, 'the cluster was bootstrapped at');
   }
   const inUse = readCurrent(disk);
-  // A guess would remove the other log, which may be the one that peers rely on.
+  // Without `current.json` the log in use is unknown. Guessing would remove the other log, which may be the
+  // one that peers rely on.
   if (inUse === undefined && record?.namesPair === true)
     throw missingError('current.json', 'cluster.json', undefined);
   const current = inUse ?? firstCurrent;
@@ -100,13 +104,16 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
   if (marker === undefined) clearCorruptionMarker(disk);
   const corruption = markedCorruption(disk, current, marker);
   clearLog(disk, nextLogName(current));
-  // This cannot wait until the log is opened: the store opens first, and on a full disk it needs the space of
-  // the spare segments.
+  // Remove the spare WAL segments now, not when the log is opened: the store opens first, and on a full disk
+  // it needs their space.
   removeSpares(disk, current.log);
   return { instanceId, record, current, damage: corruption };
 }
 
-/** A member whose history diverged does not start until the operator has chosen which history to keep. */
+/**
+ * Returns the corruption that the marker records. Throws `DIVERGED` for a member whose history diverged,
+ * until the operator has chosen which history to keep.
+ */
 function markedCorruption(
   disk: Disk,
   current: Current,
@@ -201,7 +208,8 @@ export function openLog(
   });
   const { currentTerm } = recovered.hardState;
   if (currentTerm > termMax) {
-    // Treated as corruption, so the repair adopts the highest term that the peers know.
+    // A term above the maximum is treated as corruption, so that the repair adopts the highest term that the
+    // peers know.
     wal.close(() => undefined);
     const message = `the log records term ${currentTerm}, which is above the maximum of ${termMax}`;
     throw new KvorumError('CORRUPT', message, { details: { file: directory } });
@@ -232,8 +240,8 @@ function finishBootstrap(
       base,
     );
   }
-  // Opening syncs the log, which an earlier process may have left only in the page cache. The `formed`
-  // record, after which a missing log counts as lost, must be written after that.
+  // Opening syncs the log, which an earlier process may have left only in the page cache. The `formed` record
+  // must be written after this sync, because a missing log counts as lost once that record exists.
   const opened = openLog(options, bootstrap, current, stateMachine.appliedIndex);
   try {
     writeCurrent(options.env.disk, current);
@@ -258,7 +266,10 @@ function segmentOptions(
   return { disk, directory, entropy, clusterId, nodeId: name, segmentBytes: config.wal.segmentBytes };
 }
 
-/** `file` is set if peers can repair the missing part. */
+/**
+ * Builds the `CORRUPT` error for a missing part of the data directory. `file` is set if peers can repair that
+ * part.
+ */
 function missingError(what: string, present: string, file: string | undefined): KvorumError {
   const message = `${what} is missing from the data directory although ${present} exists`;
   const advice = file === undefined ? ': restore the data directory, or replace the member' : '';

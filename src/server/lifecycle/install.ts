@@ -47,8 +47,8 @@ export interface InstallHost {
   /** Stops the replica and closes its log and store, then passes its final hard state to `done`. */
   endReplica(done: EndDone): void;
   /**
-   * `pair` is the new store and log, or `undefined` if the replica continues unchanged. Calls `released`
-   * after cleanup.
+   * Called when the install has ended. `storage` is the new store and log, or `undefined` if the replica
+   * continues unchanged. Calls `released` after cleanup.
    */
   ended(storage: NewStorage | undefined, released: () => void): void;
 }

@@ -22,7 +22,7 @@ export interface LocalMember {
   readonly address: string | undefined;
   /** A configuration entry set `address`, so it overrides the cluster file. */
   readonly isMoved: boolean;
-  /** Its role and the member that it is to replace, as of that change. */
+  /** The node's role and the member that it is to replace, as of the last membership change. */
   readonly role: MemberRole | undefined;
   readonly replaces: NodeId | undefined;
   readonly record: ClusterRecord;
@@ -30,7 +30,7 @@ export interface LocalMember {
 
 /** Returns `undefined` if the node belongs to no cluster yet. Throws `CORRUPT`, `FORMAT` or `DISK`. */
 export function readLocalMember(disk: Disk): LocalMember | undefined {
-  // Read first: a directory without an identity is not a data directory, and its `cluster.json` may be a
+  // Read the identity first: a directory without one is not a data directory, and its `cluster.json` may be a
   // cluster file.
   const identity = identityOf(disk);
   const record = identity && readClusterRecord(disk);

@@ -240,14 +240,16 @@ export class Lifecycle {
     const state = this.memberState();
     const { own } = state;
     if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
-    // Older software would ignore membership changes and use the bootstrap configuration.
+    // Once the membership has changed, peers must support membership changes. Older software would ignore
+    // them and use the bootstrap configuration.
     const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
     const rejection = checkPeerLevel(own, Math.max(least, formatLevelOf(state)), peer);
     if (rejection !== undefined) return rejection;
     const error = outdatedBy(own, peer);
     if (error === undefined) return undefined;
     this.options.fail(error);
-    // Not `FORMAT`, which would stop the peer although its software is new enough.
+    // The rejection does not use `FORMAT`, because that code would stop the peer although its software is new
+    // enough.
     return { kind: 'refusal', code: 'PROTOCOL', message: error.message };
   }
 
@@ -573,7 +575,7 @@ export class Lifecycle {
     this.run(own, bootstrap, storage);
     // The new store and log may hold configuration changes that this node never applied.
     this.options.membersChanged();
-    // Cleared synchronously, because the next replacement creates its log there.
+    // Clear the old log synchronously, because the next replacement creates its log in the same directory.
     clearLog(this.env.disk, nextLogName(storage.current));
     removeUnusedStores(this.env, this.disk.stores, storage.current, () => this.swaps.end(done));
   }

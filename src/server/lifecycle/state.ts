@@ -51,7 +51,7 @@ export interface Running {
   readonly kind: 'running';
   readonly own: LocalIdentity;
   readonly formation: BootstrapRecord;
-  /** Changes when the replica has caught up. */
+  /** The names of the store and log in use. Updated when the replica has caught up after a repair. */
   current: Current;
   readonly opened: OpenedStore;
   readonly wal: Wal;

@@ -11,7 +11,7 @@ import { formatLevelOf, bootstrapOf, storeOf, type LifecycleState } from './stat
 /** The state hash of a node that has no state yet. */
 const noHash = '0'.repeat(fieldLimits.hashDigits);
 
-/** What does not change while a process runs. */
+/** The status fields that come from the process rather than from the lifecycle state. */
 export interface ProcessInfo {
   readonly nodeId: NodeId;
   readonly software: Software;

@@ -53,7 +53,8 @@ export function openStorage(
   };
   options.stores.open(current.store, (openError, store) => {
     if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
-    // Until it is a member, a node neither serves reads nor has a `current.json` to switch.
+    // A node that is not a member yet skips the rebuild: it serves no reads and has no `current.json` to
+    // switch.
     if (directory.record?.state !== 'formed' || !isUnverified(store))
       return loadStore(options, store, loaded);
     rebuildStore(options, current, store, (error, rebuilt) => {
@@ -78,7 +79,7 @@ export function openStore(
   });
 }
 
-/** As `openStore`, for a store that is open. */
+/** Like `openStore`, for a store that is already open. */
 export function loadStore(
   { software, config }: Pick<StorageOptions, 'software' | 'config'>,
   store: OpenStore,

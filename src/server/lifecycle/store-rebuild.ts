@@ -1,8 +1,10 @@
-// Replaces a store that an older release has opened by a verified copy. Such a release let google/leveldb#320
-// happen (storage/leveldb/snapshot-gate.ts): its tables may return old values now, or start to after any later
-// compaction, so a check in place is not enough. The copy is made where a Raft snapshot would arrive, and
-// `current.json` is the commit point. A crash at any step leaves a directory that this release and the older
-// ones can start from.
+// Replaces a store that an older release has opened with a verified copy. Older releases could trigger the
+// LevelDB bug google/leveldb#320 (see storage/leveldb/snapshot-gate.ts). An affected store may return old
+// values now or after any later compaction, so checking it in place is not enough.
+//
+// The copy is written to the staging store, which otherwise receives Raft snapshots, and takes effect when
+// `current.json` is updated. A crash at any step leaves a directory that both this release and older ones can
+// start from.
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -17,15 +19,18 @@ import type { BootOptions } from './data-dir.js';
 type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
 type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
 
-/** A store without an applied record has never been read and written at the same time. */
+/**
+ * Whether the store must be rebuilt. A store without an applied record is exempt: it has never been read and
+ * written at the same time, so the bug cannot have affected it.
+ */
 export function isUnverified(store: OpenStore): boolean {
   return store.needsRebuild === true && store.getSync(appliedKey) !== undefined;
 }
 
 /**
- * `source` is the open store of `current`, and is closed when `done` is called. `done` gets the new `Current`,
- * or an error and nothing has changed: `CORRUPT` that names the store if it fails the verification, `FORMAT` or
- * `DISK`. Throws `DISK` if `current.json` cannot be written.
+ * Copies `source`, the open store that `current` names, and switches to the copy. `source` is closed before
+ * `done` is called. `done` gets the new `Current`, or an error if nothing has changed: `CORRUPT` (naming the
+ * store) if verification fails, `FORMAT` or `DISK`. Throws `DISK` if `current.json` cannot be written.
  */
 export function rebuildStore(
   options: RebuildOptions,
@@ -53,7 +58,10 @@ export function rebuildStore(
   });
 }
 
-/** Makes a verified copy of `source` and closes both. Errors as `rebuildStore`; no copy is left after one. */
+/**
+ * Makes a verified copy of `source` and closes both stores. Fails with the same errors as `rebuildStore`, and
+ * removes the copy on failure.
+ */
 export function copyOlderStore(
   options: CopyOptions,
   source: OpenStore,
@@ -70,7 +78,8 @@ export function copyOlderStore(
     });
   };
   copyInto(options, source, targetName, true, (error) => {
-    // The first attempt also depends on the live records, which the bug may have made stale.
+    // The first attempt drops compacted history by consulting the live records, which the bug may have made
+    // stale. After a mismatch, copy again and keep that history.
     if (isMismatch(error)) copyInto(options, source, targetName, false, copied);
     else copied(error);
   });
@@ -83,7 +92,7 @@ function copyInto(
   dropsCompacted: boolean,
   done: Done,
 ): void {
-  // An interrupted rebuild or a partial snapshot may be there.
+  // The target may hold the remains of an interrupted rebuild or a partial snapshot.
   stores.remove(name, (removeError) => {
     if (removeError !== undefined) return done(removeError);
     stores.open(name, (openError, target) => {

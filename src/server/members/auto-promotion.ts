@@ -14,14 +14,20 @@ import { memberWith, type MemberChange } from './conf-change.js';
 /** An empty node of a restored cluster, which needs no token. */
 export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
 
-/** An empty node repeats its handshake every few seconds. One that stops is down or has joined a cluster. */
+/**
+ * How long an expected node is remembered after its last handshake. An empty node repeats its handshake every
+ * few seconds, so one that stops is down or has joined a cluster.
+ */
 const expectedMs: Millis = 15_000;
 
 export class AutoPromoter {
   private readonly context: MemberChangesContext;
   private readonly propose: (change: MemberChange) => void;
   private readonly rounds: CatchUpRounds;
-  /** By name. Bounded by the admitted nodes listed in `cluster.json`. */
+  /**
+   * The nodes that wait to be added, by name. Only the admitted nodes listed in `cluster.json` can appear
+   * here, which bounds the size.
+   */
   private readonly expected = new Map<string, ExpectedNode & { readonly heardMs: Millis }>();
 
   /** `propose` throws a `KvorumError` if the change is not possible now. */

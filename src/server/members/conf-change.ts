@@ -51,7 +51,10 @@ export interface LeaderView {
   isHeard(nodeId: NodeId): boolean;
   /** Whether the member is catching up after a repair and cannot vote yet. */
   isCatchingUp(nodeId: NodeId): boolean;
-  /** Where the leader dials it: a cluster file may override the address in the entry. */
+  /**
+   * The address at which the leader dials the member. A cluster file may override the address in the
+   * configuration entry.
+   */
   addressOf(nodeId: NodeId): string | undefined;
 }
 
@@ -88,9 +91,9 @@ export function memberWith({ members }: ClusterMembers, instanceId: string): Clu
 }
 
 /**
- * The voters that stop being dialed at their current address once `next` is in effect: those that get another
- * address, and those whose address goes to their replacement. A new address is unverified, so a change must
- * not depend on them.
+ * Returns the voters that will no longer be dialed at their current address once `next` is in effect, because
+ * they get another address or their address goes to their replacement. A new address is unverified, so a
+ * change must not depend on these voters.
  */
 export function displacedVoters(
   now: ClusterMembers,
@@ -154,7 +157,10 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
   return withReachableMajority(now, next, leaderView);
 }
 
-/** The id that `--replace name` means: that id, else the current instance of the name, a voter first. */
+/**
+ * Resolves `--replace name` to a member id. It prefers the member with exactly that id, then a voter that
+ * joined under that name, then any member that did.
+ */
 function replacedBy(now: ClusterMembers, name: string): NodeId {
   const instances = now.members.filter(({ nodeId }) => isInstanceOf(nodeId, name));
   const meant =

@@ -7,7 +7,10 @@ type Joined = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
   readonly role: ClusterMember['role'] | undefined;
 };
 
-/** Describes how a member without a vote joined, if `requested` differs from that; otherwise `undefined`. */
+/**
+ * If `requested` differs from the options with which a non-voter joined, returns a message that states the
+ * original options. Otherwise returns `undefined`.
+ */
 export function describeJoinMismatch(
   { nodeId, role, replaces }: Joined,
   requested: { readonly isLearner: boolean; readonly replaces: string | undefined },

@@ -23,14 +23,17 @@ interface Transfer {
 
 interface Preparing extends Transfer {
   readonly deadlineMs: Millis;
-  /** The target has to apply through `index` within an election timeout from `sinceMs`. */
+  /**
+   * The current catch-up round: the target must apply the log through `index` within one election timeout
+   * after `sinceMs`.
+   */
   round: { readonly index: LogIndex; readonly sinceMs: Millis };
 }
 
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
   private readonly preparing = new Set<Preparing>();
-  /** Stays short, because a leader accepts no new requests during a transfer. */
+  /** This list stays short, because a leader accepts no new requests during a transfer. */
   private readonly waiting: Transfer[] = [];
 
   constructor(context: MemberChangesContext) {

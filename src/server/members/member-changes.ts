@@ -52,7 +52,7 @@ export class MemberChanges {
     this.transfers = new LeadershipTransfers(context);
   }
 
-  /** As `Newcomers.expect`. */
+  /** See `AutoPromoter.expect`. */
   expect(node: ExpectedNode): void {
     this.promoter.expect(node);
   }
@@ -254,7 +254,10 @@ export class MemberChanges {
     }
   }
 
-  /** Software without support for membership changes would keep using the old configuration. */
+  /**
+   * Throws unless the members' software supports membership changes. Older software would keep using the old
+   * configuration.
+   */
   private checkSoftware(): void {
     const { view, peers } = this.context;
     const isOld = (peer: string): boolean => (peers.formatLevelMaxOf(peer) ?? Infinity) < memberChangesLevel;

@@ -121,9 +121,10 @@ export class CertificateReloader {
   }
 
   /**
-   * The certificates whose expiry would stop new connections, the earliest first: the own chain, and other
-   * trusted CAs, which may sign clients. Such a CA is left out once it has expired or has a successor of the
-   * same name, because bundles keep old CAs.
+   * The certificates whose expiry would stop new connections, earliest expiry first. These are the node's own
+   * chain and any other trusted CA that expires soon, since it may have signed client certificates. Such a CA
+   * is omitted once it has expired or has a successor with the same subject, because CA bundles often keep
+   * old CAs.
    */
   private get watched(): X509Certificate[] {
     const { cas: authorities, chain } = this.policy.credentials;

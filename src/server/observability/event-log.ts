@@ -25,7 +25,10 @@ const untrustedLengthMax = 220;
 /** The number of sources tracked at once. Further sources share one window. */
 const sourcesMax = 256;
 
-/** The fields that every line has, and the name that an event's own field gets instead. */
+/**
+ * Maps each field name that every log line already has to the name used for an event field that would collide
+ * with it.
+ */
 const reservedNames = new Map([
   ['level', 'eventLevel'],
   ['time', 'eventTime'],
@@ -135,7 +138,10 @@ export class EventLog {
   }
 }
 
-/** pino writes a field beside its own of the same name, and a JSON parser then keeps the wrong one. */
+/**
+ * Renames event fields that collide with the standard fields of a line. Otherwise pino would write the name
+ * twice, and a JSON parser would keep the wrong value.
+ */
 function withoutReserved(fields: LogFields): LogFields {
   const entries = Object.entries(fields).map(([name, value]) => [reservedNames.get(name) ?? name, value]);
   return Object.fromEntries(entries) as LogFields;

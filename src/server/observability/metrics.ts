@@ -19,7 +19,7 @@ export interface MetricSource {
   };
   readonly clock: Clock;
   readonly ages: FollowerLag;
-  /** Absent where the node has no real files. */
+  /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats'>;
   readonly version: string;
   /** The number of log lines that this process has dropped. */

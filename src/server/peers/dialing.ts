@@ -4,7 +4,10 @@
 import type { Millis, Network, NodeId, Timers } from '../../base/env.js';
 import type { Member } from '../../wire/clients/responses.js';
 
-/** As long as a leader keeps sending to a removed member (raft/membership.ts). */
+/**
+ * How long a removed member is still dialed. A leader keeps sending to a removed member for the same time
+ * (raft/membership.ts).
+ */
 const removalGraceMs: Millis = 10_000;
 
 /** All other members, with their current addresses. */

@@ -12,9 +12,9 @@ import type { NodeId } from '../../base/env.js';
 interface PeerProcesses {
   /** The process that authenticated last. */
   current: string;
-  /** When it last authenticated, on the same logical clock as `challenge`. */
+  /** When the current process last authenticated, on the same logical clock as `challenge`. */
   provedAt: number;
-  /** Its earlier acknowledgements have been retracted. */
+  /** The member's earlier acknowledgements have already been retracted for the current process. */
   wasReset: boolean;
   /** Superseded processes, newest last. */
   readonly replaced: string[];

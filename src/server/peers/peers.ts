@@ -450,7 +450,8 @@ export class Peers {
     const { link } = inbound;
     const rejection = this.options.checkPeer(peer);
     if (rejection !== undefined) {
-      // Include this node's claim: from it, a node whose software is too old learns that, and stops.
+      // Send this node's claim along with the rejection. A node whose software is too old learns that from
+      // the claim, and stops.
       const frames = [proofOf(own, 'acceptor', handshake), rejection];
       this.options.network.send(link, encodePeerFrames(frames));
       throw asError(rejection);
@@ -472,8 +473,9 @@ export class Peers {
   }
 
   /**
-   * This node may have an outdated address for the peer, and can learn of the move through the log only if it
-   * can respond. So a peer that stays unreachable must repeat its handshake.
+   * Makes a peer that stays unreachable repeat its handshake, which reports the peer's membership. This node
+   * may have an outdated address for the peer, and cannot learn the new one from the log while its responses
+   * do not reach the peer.
    */
   private expectReachable(inbound: Inbound, peer: NodeId): void {
     this.options.timers.set(unreachableMsMax, () => {

@@ -1,11 +1,12 @@
-// Cluster time: the clock that expires sessions and leases. The leader advances it and writes it into every
-// entry. It must never run faster than real time, so nothing expires early. It stops between leaders and
-// while a leader is paused, which only extends deadlines.
+// Maintains cluster time, the clock that expires sessions and leases. The leader advances it and writes it
+// into every entry. Cluster time must never run faster than real time, so that nothing expires early. It
+// stops between leaders and while a leader is paused, which only extends deadlines.
 //
-// A new leader therefore continues from its own log, never from a time it merely heard of: another leader's
-// uncommitted timestamp may be ahead of the time by which leases have been renewed since. It adds how long it
-// has heard from a leader since the newest timestamp entered its log, measured on its own clock. At least
-// that much real time has passed since the timestamp was made.
+// A new leader therefore continues from the newest timestamp in its own log, never from a time that it merely
+// heard of: another leader's uncommitted timestamp may be ahead of the time on which later lease renewals
+// were based. To that timestamp the new leader adds the time, measured on its own clock, during which it kept
+// hearing from a leader after logging the timestamp. This is safe, because at least that much real time has
+// passed since the timestamp was made.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EntryTimes } from '../../kv/commands.js';

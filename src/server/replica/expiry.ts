@@ -23,8 +23,9 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'software
 }
 
 /**
- * How much lease time may go unlogged, and so be lost if the next leader did not hear from this one: one
- * second, or for long leases a fraction of the time remaining.
+ * The limit on how far cluster time may advance without being logged while leases exist: one second, or for
+ * long leases a fraction of the time remaining. Unlogged time is lost if the next leader did not hear from
+ * this one.
  */
 const unloggedMsMax = 1_000;
 const unloggedPartMax = 1 / 60;

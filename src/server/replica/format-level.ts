@@ -1,4 +1,4 @@
-// The format level at which a replica operates.
+// Computes the format level at which a replica operates.
 
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';

@@ -45,8 +45,8 @@ export interface HashDifference {
 
 const roundEveryMs = 1_000;
 /**
- * The limit on open rounds, and so the seconds that a member may lag. A round stays open until a newer one
- * completes.
+ * The limit on open rounds. One round opens per second, so this is also how many seconds a member may lag and
+ * still be compared. A round stays open until a newer one completes.
  */
 const roundsMax = 64;
 

@@ -1,5 +1,6 @@
-// The open views of a replica's store, for backups and outgoing snapshots. Each pins history: nothing is
-// removed while one is open. A pin only expires while it delays a removal, and then fails its transfer.
+// Tracks the open views of a replica's store, which backups and outgoing snapshots read. Each view pins
+// history: compacted history is not removed while a view is open. A view can expire only while it delays such
+// a removal, and the backup or snapshot that reads it then fails.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Clock, Millis } from '../../base/env.js';
@@ -41,7 +42,7 @@ export class HistoryPins {
     return this.requested.size > 0;
   }
 
-  /** The view's reads wait until `captureNext` has reached it. */
+  /** Requests a new view. Its reads wait until `captureNext` has pinned it. */
   request(tables: readonly ByteString[]): PinnedView {
     const view: PinnedView = new PinnedView(this.store, tables, () => {
       this.requested.delete(view);
@@ -62,7 +63,10 @@ export class HistoryPins {
     view.capture(done);
   }
 
-  /** Expires the pins that a waiting removal can no longer wait for. Call it regularly while one waits. */
+  /**
+   * Expires the views that are idle or have delayed the removal of compacted history for too long, or all
+   * views if the disk is nearly full. Call it regularly while a removal is waiting.
+   */
   expireOverdue(isDiskLow: boolean): void {
     if (!this.isPinned) return;
     const nowMs = this.clock.nowMs();

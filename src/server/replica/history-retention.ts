@@ -16,8 +16,8 @@ export type HistoryState = Pick<
 /** Compact only once this much extra history has accumulated, because each compaction is a log entry. */
 const stepMs: Millis = 60_000;
 /**
- * History up to `largeBytes` is never compacted for its size, and a compaction for size must free
- * `stepBytes`.
+ * History smaller than `largeBytes` is never compacted because of its size. A compaction triggered by size
+ * must free at least `stepBytes`.
  */
 const largeBytes = 256 * mebibyte;
 const stepBytes = largeBytes / 4;

@@ -1,12 +1,12 @@
 // Detects that this member's disk was rolled back to an earlier state. The member cannot see that alone,
 // because the disk is self-consistent. But a leader never sends a member a commit index above what that
-// member has durably acknowledged. If the log ends before it, the member has forgotten its promises, possibly
-// including votes, and its log is treated as corrupt.
+// member has durably acknowledged. If the log ends before a heartbeat's commit index, the member has
+// forgotten its promises, possibly including votes, and its log is treated as corrupt.
 //
-// One such heartbeat may be a bit flip, for which the core closes the link. A second, on a new connection,
-// proves the rollback. A leader elected later simply finds the end of the log and sends the rest. If the
-// other members were rolled back instead, their leader has a different history, which is also believed only
-// the second time. Pure.
+// One such heartbeat may be a bit flip, for which the core closes the link. A second one, on a new
+// connection, proves the rollback. A leader elected later simply finds the end of the log and sends the rest.
+// If the other members were rolled back instead, their leader contradicts this member's history. Such a
+// contradiction also counts only when it is seen twice. This file is pure.
 
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -30,9 +30,9 @@ export class RollbackDetector {
   }
 
   /**
-   * Records a contradiction, and returns whether it is the second at this commit index. If so, the member
-   * stops until an operator intervenes. A leader with a different history contradicts it in every heartbeat,
-   * and nothing is committed here in between.
+   * Records that a leader contradicted this member's history, and returns whether this is the second time at
+   * this commit index. If so, the member stops until an operator intervenes. A real divergence always repeats
+   * at the same index: every heartbeat of that leader shows it, and this member commits nothing in between.
    */
   isContradicted({ commitIndex }: { readonly commitIndex: LogIndex }): boolean {
     const isAgain = this.contradictedAt === commitIndex;

@@ -1,5 +1,6 @@
-// The boundary between a replica and the services that run on it (requests, watches, backups, membership):
-// what the replica offers them, and what it notifies them of. The node constructs the services.
+// Defines the interfaces between a replica and the services that run on it (requests, watches, backups,
+// membership): what the services may call, and which notifications they receive. The node constructs the
+// services.
 
 import type { NodeId } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -13,14 +14,14 @@ import type { ReplicaContext } from './context.js';
 import type { ReadBarrier } from './read-barrier.js';
 import type { StoreWriter } from './store-writer.js';
 
-/** What services may use of a replica. Their constructors must not step the core. */
+/** The parts of a replica that services may use. A service's constructor must not step the Raft core. */
 export interface ReplicaHandle {
   readonly context: ReplicaContext;
   readonly clusterClock: Pick<ClusterClock, 'stamp'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'freeBytes' | 'shortage'>;
-  /** The ReadIndex requests of clients are numbered upward from here, apart from the replica's own. */
+  /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadId: number;
   /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */
   isLogBusy(): boolean;

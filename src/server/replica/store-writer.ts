@@ -19,7 +19,10 @@ import { HistoryPins } from './history-pins.js';
  */
 const removalPauseFactor = 2;
 const removalPauseMsMin: Millis = 5;
-/** After the last view has closed, removal goes first for at most this long: back-to-back backups would starve it. */
+/**
+ * After the last view has closed, the removal of compacted history has priority over new views for at most
+ * this long. Otherwise back-to-back backups would starve the removal.
+ */
 export const removalPriorityMs: Millis = 3_000;
 
 export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' | 'store' | 'fail'> {
@@ -71,7 +74,10 @@ export class StoreWriter {
     return this.writing && stateMachine.activeBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
-  /** Entries without effects count too, so that an idle node's store catches up with its applied index. */
+  /**
+   * Whether the store lags the applied index. Entries without effects count too, so that an idle node's store
+   * catches up.
+   */
   private get isBehindApplied(): boolean {
     const { appliedIndex, durableAppliedIndex } = this.context.stateMachine;
     return durableAppliedIndex < appliedIndex;
@@ -104,7 +110,10 @@ export class StoreWriter {
     return view;
   }
 
-  /** Expires the views that delay a removal for too long, or on a low disk. Called once per heartbeat. */
+  /**
+   * Expires the views that delay the removal of compacted history, if they have done so for too long or the
+   * disk is nearly full. Called once per heartbeat.
+   */
   checkPins(isDiskLow: boolean): void {
     if (this.isRemovalPending) this.pins.expireOverdue(isDiskLow);
   }

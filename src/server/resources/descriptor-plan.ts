@@ -16,7 +16,7 @@ export interface DescriptorNeeds {
 }
 
 export interface DescriptorPlan {
-  /** For the process, its files and its peer links. */
+  /** Descriptors reserved for the process, its files and its peer links. */
   readonly reserved: number;
   readonly membersMax: number;
   /** The limit on unauthenticated connections. */
@@ -41,7 +41,7 @@ const storeDescriptors = 2 * 8 + 4;
 const otherDescriptors = 7;
 /** Links per member: one in each direction, and a replacement for each. */
 const linksPerMember = 4;
-/** The node does not start with capacity for fewer connections than these. */
+/** The node refuses to start if the descriptors do not allow at least these numbers of connections. */
 const unauthenticatedMin = 8;
 const clientsMin = 8;
 /** About as many handshakes as the process completes in a few seconds. */

@@ -22,8 +22,9 @@ const fullSegments = 2;
 const transferIntervalMsMin = 1_000;
 const transferIntervalMsMax = 300_000;
 /**
- * The WAL keeps spare segments only while this multiple of the low-disk threshold is free in addition, so
- * they are deleted well before the store or a snapshot needs the space.
+ * The WAL keeps spare segments only while the free space, not counting the spares, is at least this multiple
+ * of the low-disk threshold. The spares are therefore deleted well before the store or a snapshot needs the
+ * space.
  */
 const sparesFactor = 2;
 
@@ -58,7 +59,7 @@ export class FreeSpace {
     return this.disk.isLow;
   }
 
-  /** As of the last check; `Infinity` before the first. */
+  /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
   get freeBytes(): number {
     return this.disk.freeBytes;
   }

@@ -38,7 +38,7 @@ export class LowDisk {
     return this.low;
   }
 
-  /** As of the last check; `Infinity` before the first. */
+  /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
   get freeBytes(): number {
     return this.free;
   }

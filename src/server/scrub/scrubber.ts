@@ -1,5 +1,6 @@
-// Runs scrubs in the background and on request, one at a time and at a bounded pace. Corruption stops the node,
-// as it does when a read finds it; the next start repairs the node from its peers (lifecycle/repair.ts).
+// Runs scrubs, which read and verify all of a node's stored data. Scrubs run in the background and on
+// request, one at a time and at a bounded pace. Corruption found by a scrub stops the node, as it does when a
+// read finds it. The next start repairs the node from its peers (lifecycle/repair.ts).
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -9,12 +10,18 @@ import type { NodeEvent } from '../events.js';
 import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
 import type { Pace } from './verify.js';
 
-/** Startup verifies only part of a large store, and a node may never run for a whole interval. */
+/**
+ * The longest delay before the first scrub. The first scrub comes early because startup verifies only part of
+ * a large store, and a node may never run for a whole scrub interval.
+ */
 const firstDelayMsMax: Millis = 600_000;
 const retryDelayMs: Millis = 60_000;
-/** A scrub pauses this many times as long as it held the event loop, so it takes about 3% of it. */
+/**
+ * A scrub pauses this many times as long as it blocked the event loop, so it uses about 3% of the event
+ * loop's time.
+ */
 const pauseFactor = 32;
-/** Bounds the effect of a stall of the process that was measured as work. */
+/** Caps the pause, because a stall of the process may have been measured as scrub work. */
 const pauseMsMax: Millis = 500;
 const reportIntervalMs: Millis = 250;
 
@@ -23,21 +30,21 @@ export interface ScrubberOptions {
   readonly timers: Pick<Timers, 'set' | 'clear'>;
   readonly report: Report<NodeEvent>;
   readonly config: NodeConfig['scrub'];
-  /** From 0 to 1. Spreads the scrubs of the members over time. */
+  /** Returns a random number from 0 to 1, which spreads the scrubs of the members over time. */
   random(): number;
   /** Changes when the store and the log are replaced; `undefined` while the node is not a running member. */
   generation(): number | undefined;
-  /** As `verifyData`, on the store and the log in use. */
+  /** Runs `verifyData` on the store and the log in use. */
   verify(pace: Pace): Promise<KvorumError | undefined>;
-  /** Sends what streams have pending, then stops the node. */
+  /** Sends the pending frames of all streams, then stops the node. */
   fail(error: KvorumError): void;
 }
 
 export interface ScrubStats {
   readonly isRunning: boolean;
-  /** Since the process started. */
+  /** The bytes verified since the process started. */
   readonly verifiedBytes: number;
-  /** Since the last complete scrub ended, or else since the process started. */
+  /** The time since the last complete scrub ended, or since the process started if none has. */
   readonly ageMs: Millis;
 }
 
@@ -102,7 +109,9 @@ export class Scrubber implements StreamTopic {
     this.endPause?.();
   }
 
-  /** A client requests a scrub. Once begun, it goes on without the client. */
+  /**
+   * Handles a client's request for a scrub. Once started, the scrub continues even if the client disconnects.
+   */
   open(argument: Uint8Array, out: StreamOut): StreamSource {
     if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node does not support scrub options');
     const subscriber = new Subscriber(out);
@@ -164,7 +173,10 @@ export class Scrubber implements StreamTopic {
     this.options.fail(corruption);
   }
 
-  /** Files vanish when a snapshot replaces them, so a result counts only if they are still in use. */
+  /**
+   * Verifies the store and log in use. A snapshot install removes their files, so the result counts only if
+   * the same store and log are still in use at the end.
+   */
   private async verifyCurrent(isRequested: boolean): Promise<KvorumError | undefined> {
     const generation = this.options.generation();
     if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');

@@ -1,4 +1,5 @@
-// One scrub of a node's data: every block and record of the store, then every entry of the log.
+// Performs one scrub of a node's data to find disk corruption: verifies every block and record of the store,
+// then every entry of the log.
 
 import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
@@ -20,12 +21,18 @@ export interface ScrubTarget {
   readonly wal: Pick<Wal, 'readEntries'>;
 }
 
-/** Awaited after each slice, with its size and the time that it held the event loop. Throws to abort. */
+/**
+ * Awaited after each slice of work, with the slice's size and the time for which it blocked the event loop.
+ * Throws to abort the scrub.
+ */
 export type Pace = (bytes: number, busyMs: number) => Promise<void>;
 
 const logSliceBytes = 256 * 1024;
 
-/** Resolves with the `CORRUPT` error for what it found. Rejects when it could not finish. */
+/**
+ * Resolves with a `CORRUPT` error if it finds corruption, and otherwise with `undefined`. Rejects if the
+ * verification could not finish.
+ */
 export async function verifyData(target: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
   const { dataDirectory, storeName: store } = target;
   const path = join(dataDirectory, store);
@@ -36,11 +43,15 @@ export async function verifyData(target: ScrubTarget, pace: Pace): Promise<Kvoru
   });
 }
 
-/** A compaction copies a corrupt record into a block with a fresh checksum; only its own check shows it then. */
+/**
+ * Verifies a single record. Block checksums are not enough, because a LevelDB compaction can copy a corrupt
+ * record into a block with a fresh checksum.
+ */
 function problemOfRecord(key: ByteString, value: Uint8Array): string | undefined {
   const kind = recordKindOf(key);
   if (kind === recordKinds.version) return failureOf(() => void kind.decode(key, value))?.message;
-  // Not decoded: a table also holds overwritten records, which may be of an older format.
+  // Other records are checked by checksum only, without decoding: a table also holds overwritten records,
+  // which may have an older format.
   return kind === undefined || hasValidChecksum(value) ? undefined : checksumError(key).message;
 }
 
@@ -53,7 +64,8 @@ async function verifyLog({ raft, wal }: ScrubTarget, pace: Pace): Promise<Kvorum
     });
     if (KvorumError.is(error, 'CORRUPT')) return error;
     if (error !== undefined) throw error;
-    // The rest is not durable yet, unless the log was compacted past it meanwhile.
+    // An empty read means that the remaining entries are not durable yet, unless the log was compacted past
+    // `firstIndex` meanwhile.
     if (entries.length === 0 && firstIndex > raft.baseIndex) break;
     firstIndex = Math.max(firstIndex + entries.length, raft.baseIndex + 1);
     await pace(

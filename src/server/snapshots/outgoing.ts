@@ -35,7 +35,10 @@ export const windowChunks = 2;
 const stallTimeoutMs = 10_000;
 /** The retry delay when the link is full, or the local store is behind the receiver's. */
 const retryMs = 100;
-/** The pause after each page under write load, as a fraction of the time to read it, and its upper bound. */
+/**
+ * Under write load, the sender pauses after each page for this fraction of the time that reading the page
+ * took, but at most `pauseMsMax`.
+ */
 const pauseShare = 0.75;
 const pauseMsMax: Millis = 100;
 /**
@@ -329,7 +332,8 @@ export class OutgoingSnapshot {
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
       const before = this.applied?.removal ?? found.removal;
-      // The receiver may lack records that only the first view had. The next offer reports the removal to it.
+      // The receiver may lack records that only the first view had. The next offer informs the receiver that
+      // history was removed.
       if (found.removal.begun !== before.begun || found.removal.done !== before.done) {
         reader.close();
         return compacted();

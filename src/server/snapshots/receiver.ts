@@ -324,7 +324,10 @@ export class SnapshotReceiver {
     if (this.incoming === incoming) this.abandon(message);
   }
 
-  /** Rejects a different sender explicitly. Otherwise it would pin its log until it timed out. */
+  /**
+   * Ends the current transfer in favour of a new offer. If the offer comes from another peer, the current
+   * sender gets an explicit rejection. Otherwise that sender would pin its log until it timed out.
+   */
   private replace(incoming: Incoming, offering: NodeId): void {
     const reason = `node ${offering} offered another snapshot`;
     if (incoming.peer === offering) this.abandon(reason);

@@ -15,7 +15,10 @@ export class StagingStore {
   private readonly stores: Stores;
   private readonly software: Software;
   private readonly currentName: () => string;
-  /** `name` stays that of the open store, even if `currentName` changes meanwhile. */
+  /**
+   * The open store and its name. The name is kept here because `currentName` may change while the store is
+   * open.
+   */
   private opened: { readonly name: string; readonly store: OpenStore } | undefined;
   private preparedWriter: SnapshotWriter | undefined;
   private busy = false;

@@ -202,7 +202,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.reclaim();
   }
 
-  /** See `WatchCatchUpOptions.tell`. */
+  /** See `WatchCatchUpOptions.deliver`. */
   private deliverToListeners(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
     const skipped = new Set<Watcher>();
     const isSpent = this.deliveryBudget();
@@ -229,7 +229,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /**
-   * Returns a function that reports whether the delivery budget is spent. It never is for the first watcher.
+   * Returns a function that reports whether the delivery budget is spent. The first watcher is always within
+   * the budget.
    */
   private deliveryBudget(): () => boolean {
     const { clock, sliceMs } = this.options;
@@ -353,8 +354,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /**
-   * No barriers run without watchers, so the first watcher must not see a stall, unless a barrier is still
-   * pending.
+   * Starts the read barriers when the first watcher arrives. No barriers run without watchers, so that idle
+   * time must not count as a stall, unless a barrier is still pending.
    */
   private beginConfirming(): void {
     const { clock, confirmMs } = this.options;

@@ -69,11 +69,11 @@ export class Watcher implements StreamSource {
   readonly resyncs: boolean;
   readonly out: StreamOut;
   progress: Progress = starting;
-  /** Its buffer was full. It resumes when its stream reads. */
+  /** The watcher's buffer was full. Delivery resumes when its stream reads. */
   isBlocked = false;
-  /** It is in the catch-up queue. */
+  /** The watcher is in the catch-up queue. */
   isQueued = false;
-  /** Its index in the hub's list, or -1 once closed. */
+  /** The watcher's index in the hub's list, or -1 once it is closed. */
   listedAt = -1;
   /** Cancels the read barrier of a watch that has not started. */
   cancelStart: () => void = () => undefined;
