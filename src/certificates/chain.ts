@@ -1,5 +1,6 @@
-// Finds the CAs above a certificate by their signatures. The order in a file or a handshake means nothing,
-// and a CA counts whether it was presented or is in the CA file: a peer chooses what it presents.
+// Builds the chain of CAs above a certificate by checking signatures. The order of certificates in a file or
+// handshake is ignored. CAs from the CA file are searched as well as presented ones, because a peer can
+// choose what to present.
 
 import type { X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
@@ -11,7 +12,10 @@ export interface Chain {
   readonly presented: readonly X509Certificate[];
   /** From the leaf to the nearest trust anchor or, if there is none, as far as issuers are known. */
   readonly path: readonly X509Certificate[];
-  /** Every known CA above the leaf, nearest first. Cross-signed and reissued CAs are not all in `path`. */
+  /**
+   * Every known CA above the leaf, nearest first. This includes cross-signed and reissued CAs that are not in
+   * `path`.
+   */
   readonly issuers: readonly X509Certificate[];
   /** Whether `path` ends at a trust anchor. */
   readonly isTrusted: boolean;
@@ -20,7 +24,10 @@ export interface Chain {
 /** Bounds the signature checks for one handshake. */
 const presentedMax = 16;
 
-/** Checks signatures only, not dates or key usage. Of two equal candidates, the earlier one is in `path`. */
+/**
+ * Builds the chain of `leaf`. Checks signatures only, not dates or key usage. If two CAs are equally
+ * suitable, the one listed first is used in `path`.
+ */
 export function buildChain(
   leaf: X509Certificate,
   presented: readonly X509Certificate[],
@@ -45,7 +52,10 @@ export function buildChain(
   return { leaf, presented, path, issuers, isTrusted: trusted !== undefined };
 }
 
-/** For a certificate from a TLS socket, whose `issuerCertificate` links are the list that the peer sent. */
+/**
+ * Builds the chain of a certificate from a TLS socket. The certificate's `issuerCertificate` links list the
+ * certificates that the peer sent.
+ */
 export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certificate[]): Chain {
   const presented: X509Certificate[] = [];
   let next = leaf.issuerCertificate;
@@ -53,14 +63,18 @@ export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certific
     if (next === (presented.at(-1) ?? leaf)) break;
     presented.push(next);
   }
-  // A denied CA must not hide in the part of the list that is not searched.
+  // Reject a longer list instead of truncating it, because a denied CA could hide in the part that is not
+  // searched.
   if (presented.length > presentedMax) {
     throw new KvorumError('IDENTITY', `more than ${presentedMax} CA certificates were sent in the handshake`);
   }
   return buildChain(leaf, presented, cas);
 }
 
-/** Whether a chain ends at this CA of the CA file: it is a root, or its issuer is not in the file. */
+/**
+ * Whether a chain can end at `ca`, a certificate of the CA file. That is the case if `ca` is a root, or if
+ * its issuer is not in the file.
+ */
 export function isTrustAnchor(ca: X509Certificate, cas: readonly X509Certificate[]): boolean {
   return isSelfIssued(ca) || !cas.some((one) => isSignedBy(ca, one));
 }

@@ -1,6 +1,6 @@
-// Checks a certificate path against the restrictions in its extensions (RFC 5280 §4.2.1), as the OpenSSL of a
-// peer will. Without this, a bad renewal would be loaded and then rejected in every handshake. This grants
-// nothing: peers are verified by OpenSSL.
+// Checks this side's own certificate path against the restrictions in its extensions (RFC 5280 §4.2.1), as a
+// peer's OpenSSL will. Without this check, an unusable renewed certificate would be loaded and then rejected
+// in every handshake. The check is not used to authenticate peers: OpenSSL verifies them.
 
 import type { X509Certificate } from 'node:crypto';
 import { elementsOf, objectId, tags, type Element } from './der.js';
@@ -23,7 +23,10 @@ const supportedExtensions = [
   netscapeTypeId,
 ].map((id) => Buffer.from(objectId(id)));
 
-/** Why a peer would reject the path, which begins with the leaf; `undefined` if no reason is found. */
+/**
+ * Returns why a peer would reject `path`, or `undefined` if no reason is found. The path begins with the
+ * leaf.
+ */
 export function findConstraintFault(
   path: readonly X509Certificate[],
   needed: readonly Purpose[],
@@ -63,7 +66,10 @@ function leafUsageFault(leaf: X509Certificate, needed: readonly Purpose[]): stri
   return missing && `has an nsCertType without "${missing}": reissue it without nsCertType`;
 }
 
-/** The first byte of a bit string counts its unused bits. */
+/**
+ * Whether the bit string extension `id` is present and lacks `bit`. The first byte of a bit string only
+ * counts its unused bits, so the flags are in the second.
+ */
 function lacksBit(certificate: X509Certificate, id: string, bit: number): boolean {
   const value = extensionOf(certificate, id);
   return value !== undefined && ((elementsOf(value)[0]?.content[1] ?? 0) & bit) === 0;
@@ -86,7 +92,7 @@ function pathLengthFault(ca: X509Certificate, below: readonly X509Certificate[])
     : undefined;
 }
 
-/** Covers DNS names, URIs and IP addresses. */
+/** Checks the leaf's DNS names, URIs and IP addresses against the name constraints of `ca`. */
 function nameFault(ca: X509Certificate, leaf: X509Certificate): string | undefined {
   const constraints = fieldsIn(ca, nameConstraintsId);
   const basesOf = (list: number, kind: number): Uint8Array[] =>
@@ -108,7 +114,10 @@ function nameFault(ca: X509Certificate, leaf: X509Certificate): string | undefin
 
 type Name = Pick<Element, 'tag' | 'content'>;
 
-/** Without a DNS name among the alternative names, OpenSSL checks a common name that looks like one. */
+/**
+ * Returns the names to which name constraints apply. If the alternative names include no DNS name, OpenSSL
+ * also checks a common name that looks like a DNS name.
+ */
 function constrainedNamesOf(leaf: X509Certificate): Name[] {
   const kinds: readonly number[] = Object.values(nameTags);
   const names = fieldsIn(leaf, extensionIds.subjectNames).filter(({ tag }) => kinds.includes(tag));

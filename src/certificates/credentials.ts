@@ -26,8 +26,9 @@ export interface CredentialTexts {
 }
 
 /**
- * `earlyMs` for a process that is starting. It has no older certificate to use meanwhile, and the clock of a
- * CA that does not backdate may be ahead. Connections are retried until the certificate is valid.
+ * The `earlyMs` tolerance for a process that is starting. Such a process has no older certificate to fall
+ * back on, and a new certificate may not be valid yet if the CA's clock is ahead and the CA does not
+ * backdate. Connections are retried until the certificate is valid.
  */
 export const startupEarlyMs = 60_000;
 
@@ -121,9 +122,10 @@ export class Credentials {
 }
 
 /**
- * OpenSSL ends a chain at an intermediate only if that has trust settings (`openssl x509 -addtrust`); Node's
- * TLS server ignores `allowPartialTrustChain`. The settings override the CA's extended key usage, so they
- * repeat it.
+ * Encodes an intermediate CA as a trust anchor. OpenSSL ends a chain at an intermediate only if the
+ * intermediate has trust settings (`openssl x509 -addtrust`), and Node's TLS server ignores
+ * `allowPartialTrustChain`. Trust settings override the CA's extended key usage, so they must list the same
+ * purposes.
  */
 function encodeTrustAnchor(ca: X509Certificate): string {
   const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(ca, purpose));
@@ -136,7 +138,10 @@ function isCurrent(certificate: X509Certificate, { nowMs, earlyMs }: Time): bool
   return Date.parse(certificate.validFrom) <= nowMs + earlyMs && nowMs <= expiryMsOf(certificate);
 }
 
-/** Valid certificates first, and then those that expire last: a file may hold a renewal and its predecessor. */
+/**
+ * Sorts currently valid certificates first, and then by latest expiry. A file may hold both a renewed
+ * certificate and its predecessor.
+ */
 function bestFirst(certificates: readonly X509Certificate[], time: Time): X509Certificate[] {
   const rank = (one: X509Certificate): number => Number(isCurrent(one, time));
   return [...certificates].sort((a, b) => rank(b) - rank(a) || expiryMsOf(b) - expiryMsOf(a));
@@ -156,7 +161,10 @@ function findLeaf(
   throw new KvorumError('CONFIG', `the key ${keySource} does not belong to ${source}`);
 }
 
-/** Prefers a path of valid CAs. Any other path serves to name the CA that is not valid. */
+/**
+ * Builds the chain, preferring a path of currently valid CAs. If there is none, another path is returned so
+ * that the error can name the invalid CA.
+ */
 function chooseChain(
   leaf: X509Certificate,
   inFile: readonly X509Certificate[],
@@ -171,8 +179,9 @@ function chooseChain(
 }
 
 /**
- * The intermediates of the path in order, then other CAs above the leaf for peers that trust another root.
- * If that is nothing, OpenSSL would add the root by itself.
+ * Returns the CA certificates to send in a handshake: the intermediates of the path in order, then other CAs
+ * above the leaf, for peers that trust another root. If there are no intermediates, it returns the root,
+ * which OpenSSL would add anyway.
  */
 function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Certificate[] {
   const all = [...path.slice(1), ...issuers.filter((one) => nowMs <= expiryMsOf(one))];
@@ -181,7 +190,10 @@ function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Cer
   return intermediates.length > 0 ? intermediates : path.slice(1);
 }
 
-/** An expired CA is an error only if no other is valid: it must not keep the others from being used. */
+/**
+ * Validates the CA file. An expired CA is an error only if the file has no valid CA, so that one expired CA
+ * does not block the others.
+ */
 function checkCas(cas: readonly X509Certificate[], source: string, time: Time): void {
   const nonCa = cas.find((one) => !isCaCertificate(one));
   if (nonCa !== undefined) {

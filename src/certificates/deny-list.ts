@@ -6,7 +6,7 @@ import { identityOfUri } from './identity.js';
 import type { NamedText } from './pem.js';
 
 export interface DenyList {
-  /** As `IdentityRules` takes them. */
+  /** The entries, in the form of `IdentityRules.denied`. */
   readonly entries: Set<string>;
   /** The problem with the first invalid line. */
   readonly fault: string | undefined;

@@ -3,7 +3,10 @@
 import { join } from 'node:path';
 import type { Identity } from '../base/env.js';
 
-/** Relative to the cluster file, unless that file or a flag names another directory. */
+/**
+ * The default certificate directory, relative to the cluster file. The cluster file or a flag can name
+ * another directory.
+ */
 export const defaultCertDirectory = 'certs';
 
 /** The files shared by all nodes and users. */

@@ -3,7 +3,7 @@
 
 import { isIP } from 'node:net';
 
-/** The limit per certificate. */
+/** The maximum number of hosts in one certificate. */
 export const hostsMax = 100;
 
 export const hostRule = 'a host name (letters, digits, "-", "_" and dots) or an IP address, without a port';

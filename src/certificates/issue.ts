@@ -41,7 +41,10 @@ export interface Leaf extends Subject {
   readonly validity: Validity;
 }
 
-/** The bound in RFC 5280, appendix A. Truncating is safe because only the URI determines the identity. */
+/**
+ * The maximum length of a subject name field (RFC 5280, appendix A). Truncating is safe because only the URI
+ * determines the identity.
+ */
 const nameCharactersMax = 64;
 const ecdsaWithSha256 = sequence(objectId('1.2.840.10045.4.3.2'));
 const commonName = objectId('2.5.4.3');

@@ -1,6 +1,6 @@
-// Reads certificates and private keys from PEM text (RFC 7468), whatever an editor, a YAML file or an
-// environment variable did to its whitespace. A malformed block is an error and is never skipped. No error
-// quotes the text, which may hold a key.
+// Reads certificates and private keys from PEM text (RFC 7468). It tolerates the whitespace changes that
+// editors, YAML files and environment variables cause. A malformed block is an error and is never skipped. No
+// error quotes the text, because the text may hold a key.
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
@@ -32,7 +32,10 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** All certificates of the text in their order, at least one. Other blocks are ignored. Throws `CONFIG`. */
+/**
+ * Returns all certificates in the text, in order, and ignores other blocks. Throws `CONFIG` if there is no
+ * certificate or one is invalid.
+ */
 export function readCertificates(file: NamedText): X509Certificate[] {
   const { source } = file;
   const blocks = blocksOf(file);
@@ -149,7 +152,9 @@ function isPrivateKey({ label }: Block): boolean {
   return label.endsWith('PRIVATE KEY');
 }
 
-/** What the file holds instead of what was expected, to end an error message. */
+/**
+ * Describes what the file contains instead of the expected block. The result is appended to an error message.
+ */
 function describeContent({ text }: NamedText, [first]: readonly Block[]): string {
   if (first?.label === 'PKCS7') return ': it is PKCS #7; convert it with openssl pkcs7 -print_certs';
   if (first?.label.endsWith('REQUEST') === true) return ': it is a signing request that a CA has yet to sign';

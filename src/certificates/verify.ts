@@ -19,7 +19,7 @@ export interface IdentityRules {
   readonly denied: ReadonlySet<string>;
 }
 
-/** Includes the leaf and the root. */
+/** The maximum number of certificates in a chain, including the leaf and the root. */
 const chainLengthMax = 5;
 const rsaBitsMin = 2_048;
 const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
@@ -37,7 +37,7 @@ export function verifyCertificate(
 ): Identity {
   const reject = (rule: string): KvorumError => certificateRejection(leaf, rule);
   const deny = (what: string): KvorumError => certificateRejection(leaf, `${what} is denied`, 'DENIED');
-  // The root counts even if it is not known here.
+  // The root counts towards the length even if it is missing from the known path.
   const isComplete = chain.isTrusted || chain.path.some(isSelfIssued);
   if (chain.path.length + (isComplete ? 0 : 1) > chainLengthMax) {
     throw reject(`its chain is longer than ${chainLengthMax}`);
@@ -67,7 +67,10 @@ export function verifyCertificate(
   return identity;
 }
 
-/** The key type of a root in the CA file is the operator's choice. */
+/**
+ * Whether `ca` is a root that comes only from the CA file. Such a root is exempt from the key strength rules,
+ * because the operator chose to trust it.
+ */
 function isUnsentRoot(ca: X509Certificate, { presented }: Chain): boolean {
   return isSelfIssued(ca) && !presented.some((one) => one.fingerprint256 === ca.fingerprint256);
 }
@@ -120,7 +123,10 @@ export function keyFingerprintOf(key: KeyObject): string {
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** `undefined` for a key that OpenSSL cannot parse, which it reports only on this access. */
+/**
+ * Returns the public key, or `undefined` if OpenSSL cannot parse it. OpenSSL reports that error only when
+ * `publicKey` is accessed.
+ */
 function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
   try {
     return certificate.publicKey;

@@ -93,11 +93,15 @@ export function isSignedBy(certificate: X509Certificate, ca: X509Certificate): b
 
 /** Whether the certificate names itself as its issuer, as a root does. */
 export function isSelfIssued(certificate: X509Certificate): boolean {
-  // `checkIssued` also demands the right to sign, which a self-signed leaf may not have.
+  // `checkIssued` also requires the issuer to be allowed to sign certificates, which a self-signed leaf may
+  // not be.
   return certificate.ca ? certificate.checkIssued(certificate) : certificate.subject === certificate.issuer;
 }
 
-/** Whether it may sign certificates. OpenSSL also accepts a version 1 root, which has no extensions. */
+/**
+ * Whether the certificate may sign other certificates. Like OpenSSL, this accepts a version 1 root, which has
+ * no extensions.
+ */
 export function isCaCertificate(certificate: X509Certificate): boolean {
   return certificate.ca || (isSelfIssued(certificate) && fieldsOf(certificate)[0]?.tag !== fieldTags.version);
 }

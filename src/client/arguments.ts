@@ -553,7 +553,10 @@ function partsOf(guard: object): { readonly key: unknown; readonly token: unknow
   return { key, token };
 }
 
-/** Validates the name of a lock or election. Its keys append a lease id, which must fit too. */
+/**
+ * Validates the name of a lock or election. A lease id is appended to the name to form each key, so the name
+ * must leave space for it.
+ */
 export function lockNameOf(value: unknown): string {
   if (typeof value !== 'string') throw invalid(`the name must be text, not ${describeArgument(value)}`);
   const bytes = keyOf(value, 'the name').length;
@@ -564,7 +567,7 @@ export function lockNameOf(value: unknown): string {
   });
 }
 
-/** A slash and the hexadecimal digits of 2^53-1. */
+/** The longest suffix of a lock key: a slash and the 14 hexadecimal digits of 2^53-1. */
 const lockSuffixBytesMax = 15;
 
 /** Validates `waitMs`. `undefined` means no limit. */
@@ -597,7 +600,7 @@ export function partiesOf(value: unknown): number {
   throw invalid(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
-/** Validates the name of a queue. The keys of its items and claims append a suffix, which must fit too. */
+/** Validates the name of a queue. The name must leave space for the suffixes of the item and claim keys. */
 export function queueNameOf(value: unknown): string {
   const name = lockNameOf(value);
   const bytesMax = storeLimits.keyBytesMax - queueSuffixBytesMax;
@@ -608,5 +611,5 @@ export function queueNameOf(value: unknown): string {
   });
 }
 
-/** `/claims/` and the 20 digits of a stamped key. */
+/** The longest suffix of a queue key: `/claims/` and the 20 digits of a stamped key. */
 const queueSuffixBytesMax = 28;

@@ -162,7 +162,7 @@ export class KvorumClient implements Kvorum {
     const plain = { kind: 'put', key: check.keyOf(key), value: check.valueOf(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
     if (check.needsSlowPut(given)) return this.#putWith(operation, given);
-    // `#write`, inlined to save a promise.
+    // This is `#write`, inlined to save a promise.
     const request = { kind: 'write', operation } as const;
     const { revision } = writeResultOrThrow(await this.#call<'write'>(request, given), request);
     return { revision };
@@ -491,7 +491,7 @@ export class KvorumClient implements Kvorum {
     check.timeoutOf(given.timeoutMs, this.#timeoutMs);
     const signal = check.signalOf(given.signal);
     const whole = check.rangeOf(given);
-    // Even an empty remainder is sent to the cluster, to get the revision.
+    // Send the request even if no keys remain after `after`, because the caller still needs the revision.
     const rest =
       given.after === undefined
         ? whole
@@ -629,7 +629,8 @@ export class KvorumClient implements Kvorum {
     const ttlsMs = ttlsOf(operation);
     if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
     const timed = this.#timed({ kind: 'transaction', operation }, ttlsMs, options);
-    // All lease ids have the same size, so no lease is granted for a transaction that cannot be sent.
+    // Check the size first, so that no lease is granted for a transaction that is too large to send. A
+    // placeholder id works because all lease ids have the same encoded size.
     const tooLarge = transactionTooLarge(
       withLeases(operation, () => 1),
       check.guardOf(options.guard),
@@ -671,7 +672,8 @@ export class KvorumClient implements Kvorum {
   }
 
   /**
-   * Never rejects. It resolves with the error, and the awaiting method builds the one that the caller sees.
+   * Submits a request to the engine. The promise never rejects: it resolves with the error, and the awaiting
+   * method builds the error that the caller sees.
    */
   #call<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },

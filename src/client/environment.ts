@@ -27,6 +27,6 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
   if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return { ...options, endpoints };
   const passphrase = read('KVORUM_KEY_PASSPHRASE');
-  // A function, so that renewed files are read again.
+  // `tls` is a function so that the files are read again after a renewal.
   return { ...options, endpoints, tls: () => ({ ca, cert, key, passphrase }) };
 }

@@ -16,9 +16,9 @@ import { showFields } from './printable.js';
 export type RangeQuery = EngineRange;
 
 /**
- * A node would return ten times as many, but it would then hold them long enough to reach V8's old
- * generation, about 80 MB for a long range. With the node's one look-ahead record, this is exactly two of its
- * read slices.
+ * The page size. A node could return ten times as many records, but it would then hold them long enough for
+ * them to reach V8's old generation, which costs about 80 MB for a long range. With the node's one look-ahead
+ * record, a page is exactly two of the node's read slices.
  */
 const pageRecordsMax = 999;
 

@@ -1,4 +1,5 @@
-// Asks one node to scrub its data, and follows the scrub to its end. For `kvorum scrub`.
+// Implements the client side of `kvorum scrub`: asks one node to check its stored data for corruption, and
+// reports the progress until the check ends.
 
 import { KvorumError } from '../base/errors.js';
 import { decodeScrubReport, scrubTopic, type ScrubReport } from '../wire/clients/scrubs.js';
@@ -6,7 +7,7 @@ import type { ClientEngine } from './engine/engine.js';
 
 export type { ScrubReport };
 
-/** The key of the client's method, which is not part of the public API. */
+/** The symbol that names the client's scrub method, which is not part of the public API. */
 export const scrubMethod = Symbol('scrub');
 
 const windowBytes = 65_536;

@@ -84,7 +84,8 @@ function quorumOf(views: readonly HealthView[], leader: string | undefined): Par
   );
   if (best === undefined) return {};
   const { members, hasQuorum, failuresTolerated } = best.health;
-  // The leader is of an older version, and this node is cut off from it: its view is not the cluster's.
+  // The leader runs an older version that reports no health, and the best-informed node is cut off from the
+  // leader. That node's view does not describe the cluster.
   if (leader !== undefined && leader !== best.status.nodeId && !hasQuorum) return {};
   const idsOf = (some: typeof members): string[] => some.map(({ nodeId }) => nodeId);
   const learners = members.filter(({ role }) => role === 'learner' || role === 'newcomer');

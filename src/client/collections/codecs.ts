@@ -21,7 +21,10 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** A codec whose bytes can stand for more than one JavaScript value. */
 export interface AmbiguousCodec extends Codec {
-  /** Another reading of a decoded value, which the schema rejected at these paths. */
+  /**
+   * Returns an alternative interpretation of a decoded value, after the schema rejected the value at the
+   * paths in `rejected`.
+   */
   reinterpret(decoded: unknown, rejected: readonly ValuePath[]): unknown;
 }
 

@@ -233,7 +233,10 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
 
 const endsInWord = /[\p{L}\p{N}]$/u;
 
-/** Such an entry would be stored, and then ignored by every read. */
+/**
+ * Throws if the key would look like a lock key. Such an entry would be stored, but every read of the
+ * collection would ignore it.
+ */
 function refuseLockKey(key: string, lease: PutOptions['lease']): void {
   if (!isLockKey({ keyText: key, leaseId: check.leaseIdOf(lease) ?? 0 })) return;
   throw check.invalid(

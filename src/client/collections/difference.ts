@@ -1,4 +1,5 @@
-// Compares a value with what a read would return for it, to find what a codec or a schema would change.
+// Compares a value that is being written with the value that a read would return, to detect changes made by
+// the codec or the schema.
 
 import { asBuffer } from '../../base/bytes.js';
 

@@ -1,5 +1,6 @@
-// Keeps the keys of locks out of collections. A lock, election or barrier named `stock` stores its holders as
-// `stock/<lease id in hexadecimal>`, the layout of etcd's recipes, which is inside the collection `stock/`.
+// Hides lock keys from collections. A lock, election or barrier named `stock` stores its keys as
+// `stock/<lease id in hexadecimal>`, as etcd's recipes do. Those keys fall inside the prefix of a collection
+// `stock/`, whose reads and range deletes must skip them.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -9,7 +10,10 @@ import type { DeleteResult, RangeOptions, RangeSelection, WriteOptions } from '.
 
 type Client = Pick<Kvorum, 'range' | 'txn' | 'delete'>;
 
-/** Keys in one transaction of a range delete: as many as a command may touch, well within its 2 MiB. */
+/**
+ * The most keys that one transaction of a range delete removes, which is the limit for one command.
+ * `partBytesMax` keeps the transaction well below 2 MiB.
+ */
 const partKeysMax = 10_000;
 const partBytesMax = 1_048_576;
 
@@ -60,14 +64,18 @@ export class RangeWithoutLocks implements EntryRange {
         if (--missing === 0) return;
       }
       if (last === undefined || count < limit) return;
-      // Requests grow with the lock keys seen, so that a long wait queue takes few of them.
+      // Increase the limit by the number of lock keys seen so far, so that skipping a long wait queue takes
+      // few requests.
       limit = missing + skipped;
       range = this.#client.range({ ...this.#options, after: last.key, limit, revision: range.revision });
     }
   }
 }
 
-/** Up to `limit` entries that are not lock keys, for a `read` that cannot continue after a key. */
+/**
+ * Returns up to `limit` entries that are not lock keys. `read` cannot resume after a key, so it is repeated
+ * with a larger limit.
+ */
 export async function readWithoutLocks(
   read: (limit: number) => Promise<Entry[]>,
   limit: number,

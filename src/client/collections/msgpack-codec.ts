@@ -48,7 +48,10 @@ function fieldOf(parent: unknown, name: string): unknown {
   return isObject && Object.hasOwn(parent, name) ? (parent as Fields)[name] : undefined;
 }
 
-/** Converts the bigints in a value to numbers, where that is exact. A union rejects a whole object. */
+/**
+ * Converts the bigints in a value to numbers, where the conversion is exact. It recurses because a union
+ * schema reports the path of the whole object, not of the field.
+ */
 function toNumbers(value: unknown): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
@@ -63,8 +66,8 @@ function toStandard(value: unknown, path: string[]): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`, path);
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
-  // For these msgpackr reserves `byteLength` bytes but fills only `length` of them, which would store
-  // leftovers of other values from its buffer.
+  // For typed arrays other than Uint8Array, msgpackr reserves `byteLength` bytes but fills only `length` of
+  // them. The rest would be leftovers of other values in its buffer.
   if (ArrayBuffer.isView(value)) throw unsupported(`a ${value.constructor.name}`, path);
   if (value instanceof Date) {
     if (Number.isNaN(value.getTime())) throw unsupported('an invalid Date', path);

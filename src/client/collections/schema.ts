@@ -65,7 +65,7 @@ export class SchemaException extends Error {
   }
 }
 
-/** The schema's output for a value. Throws a Misfit or a SchemaException. */
+/** Returns the schema's output for a value. Throws a `ValidationError` or a `SchemaException`. */
 export function validated<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
   let result: SchemaResult<Value> | Promise<SchemaResult<Value>>;
   try {
@@ -86,8 +86,9 @@ export function validated<Value>(schema: StandardSchema<unknown, Value>, value: 
 }
 
 /**
- * zod's `validate` returns a promise in two cases: a check is asynchronous, or a check threw. Its `safeParse`
- * throws in both, and only the message tells them apart in both zod 3 and zod 4.
+ * Throws a `SchemaException` if a zod check threw. zod's `validate` returns a promise both when a check is
+ * asynchronous and when a check threw. `safeParse` throws in both cases, and only its error message
+ * distinguishes them in both zod 3 and zod 4.
  */
 function throwIfZodCheckThrows(schema: StandardSchema<unknown, unknown>, value: unknown): void {
   const zod = schema as { safeParse?: (value: unknown) => unknown };

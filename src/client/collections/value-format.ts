@@ -11,8 +11,9 @@ import { findDifference, type Difference } from './difference.js';
 import { ValidationError, SchemaException, validated, type StandardSchema } from './schema.js';
 
 /**
- * Precedes values of version 2 and above, followed by one version byte. No JSON, protobuf, or msgpack of more
- * than one byte starts this way. Text or raw bytes that do are given the marker in version 1 too.
+ * The prefix of stored values of version 2 and above. One version byte follows it. No JSON, protobuf or
+ * multi-byte MessagePack value starts with these bytes. A text or raw value that does start with them gets
+ * the marker even in version 1.
  */
 const versionMarker = '\0kv';
 
@@ -57,7 +58,10 @@ export class ValueFormat<Value, Input> {
     return this.#version === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#version);
   }
 
-  /** Every read decodes and validates again, so neither step may change the value. */
+  /**
+   * Throws if the value would not read back as written. Every read decodes and validates again, so neither
+   * step may change the value.
+   */
   #expectReadsBack(operation: string, key: string, written: Value, body: Uint8Array): void {
     try {
       const difference = findDifference(written, this.#validated(this.#codec.decode(body)));

@@ -1,13 +1,17 @@
-// The first write of a session, after its caller has given up. Only its response shows whether the cluster
-// opened the session, so later writes wait for it: sent in a session that was never opened and then retried,
-// they would fail with SESSION_EXPIRED and an unknown outcome. The write itself is never sent again.
+// Waits for the response to a session's first write after the caller has abandoned that write. Only this
+// response shows whether the cluster opened the session, so later writes wait for it. If they were sent in a
+// session that was never opened and then retried, they would fail with SESSION_EXPIRED and an unknown
+// outcome. The abandoned write itself is never retried.
 
 import type { Connection } from './connection.js';
 import type { EngineContext } from './context.js';
 import type { Session } from './session.js';
 import { Alarm } from './timer-queue.js';
 
-/** A node accepts 16 new sessions a minute on one connection. At this pace a client stays below that. */
+/**
+ * How long to wait for the response before giving up on the session. A node accepts 16 new sessions a minute
+ * on one connection, and one session every 4 s stays below that limit.
+ */
 const waitMsMax = 4_000;
 
 interface Awaited {
@@ -35,7 +39,10 @@ export class AbandonedOpening {
     this.alarm.set(this.context.env.clock.nowMs() + waitMsMax);
   }
 
-  /** A response arrived for which no caller waits. `isExecuted`: the state machine ran the command. */
+  /**
+   * Handles a response to a request that no caller waits for. `isExecuted` is true if the state machine ran
+   * the command.
+   */
   responded(requestId: number, isExecuted: boolean): void {
     if (this.awaited?.requestId === requestId) this.end(isExecuted);
   }

@@ -1,6 +1,7 @@
-// Tracks one node's cluster time, which new sessions are created with. It comes from the handshake and from
-// the leader's own notices; if it is too old, a separate short-lived link fetches it. Locally elapsed time is
-// never added: cluster time may have stood still, and a session must not be created in its future.
+// Tracks the cluster time that one node reports. The client needs a recent cluster time to create a session.
+// The time comes from the handshake and from the leader's own notices; if it is too old, a separate
+// short-lived link fetches it. Locally elapsed time is never added, because cluster time may have stood
+// still, and a session's creation time must not be ahead of cluster time.
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';
@@ -73,7 +74,7 @@ export class ClusterTime implements ClusterTimeSource {
   private readonly address: string;
   private readonly onUpdate: () => void;
   private timeMs = 0;
-  /** Local time at which it was received; -Infinity if it must not be used. */
+  /** The local time at which `timeMs` was received, or -Infinity if `timeMs` must not be used. */
   private learnedAtMs = -Infinity;
   private nodeId: string | undefined;
   private probe: ClockProbe | undefined;

@@ -1,6 +1,6 @@
 // The connection to one address: dials with back-off, performs the handshake and matches responses to
-// requests. It makes no retry decisions. Each request leaves it exactly once: reported to `ConnectionEvents`
-// as responded to, unsent or lost, or taken back by the engine.
+// requests. It makes no retry decisions. Each request is handed back exactly once: either the engine takes it
+// back, or `ConnectionEvents` is notified that the request got a response, was not sent or was lost.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
@@ -47,7 +47,7 @@ export interface ConnectionEvents {
   onLost(connection: Connection, requests: readonly SentRequest[]): void;
   /** Stream frames are waiting to be flushed. */
   onGathered(): void;
-  /** Its cluster time was refreshed, or could not be. */
+  /** An attempt to refresh a connection's cluster time has finished, successfully or not. */
   onClusterTime(): void;
   /** The node is silent although a response is outstanding. */
   onSuspect(connection: Connection): void;
@@ -450,7 +450,10 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.clusterTime.learn(notice.leaderId, notice.clusterTimeMs);
   }
 
-  /** Load can inflate a sample but nothing can shrink one, so a lower sample applies immediately. */
+  /**
+   * Updates the latency estimate. Load can make a sample too high but never too low, so a lower sample
+   * applies immediately and a higher one is smoothed.
+   */
   private recordLatency(latencyMs: number): void {
     this.latencyMs = Math.min(latencyMs, 0.8 * this.latencyMs + 0.2 * latencyMs);
   }

@@ -31,7 +31,7 @@ export class Connections {
   /** At most `addressesMax`, one per address. */
   private readonly byAddress = new Map<string, Connection>();
   private readonly route = new ReadRoute<Connection>(this.byAddress);
-  /** From the latest hello; stays empty with `endpointsOnly`. */
+  /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader. */
   private leaderConnection: Connection | undefined;
@@ -156,8 +156,8 @@ export class Connections {
   }
 
   /**
-   * The error to fail with if a node rejected this client's identity or version at the last dial and no other
-   * node is connected or still on its first dial.
+   * The error with which to fail requests when access is denied. It is set if a node rejected this client's
+   * identity or version at the last dial, and no other node is connected or still on its first dial.
    */
   get denial(): KvorumError | undefined {
     let denial: KvorumError | undefined;
@@ -177,7 +177,7 @@ export class Connections {
       .join('; ');
   }
 
-  /** The same by address, for `details`. */
+  /** The state of every address, keyed by address, for an error's `details`. */
   reasons(): Record<string, string> {
     const reasons: Record<string, string> = {};
     for (const connection of this.byAddress.values()) {
@@ -396,12 +396,16 @@ export class Connections {
   }
 }
 
-/** At this count all shares are halved, so that a node that was down has little to catch up on. */
+/**
+ * When a node's `share` of reads exceeds this count, the shares of all nodes are halved. A node that was down
+ * then does not get a long run of reads to catch up.
+ */
 const shareMax = 16_384;
 
 /**
- * Balancing by outstanding reads alone gives a slightly faster node twice the reads of another, or more. So
- * shares are kept even until one node has this many times the backlog of the other.
+ * Balancing by outstanding reads alone would give a slightly faster node at least twice as many reads as
+ * another. Reads are therefore spread evenly until one node has this many times the outstanding reads of the
+ * other.
  */
 const backlogFactor = 2;
 

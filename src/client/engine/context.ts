@@ -66,12 +66,12 @@ const earlierMax = 64;
 type Origin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'>;
 
 /**
- * The clusters that the client's cluster descends from, so that the client can follow a second restore when
- * the first used the wrong backup. It must never lead back to a cluster that the client left, nor to one that
- * reuses revisions the client has seen elsewhere.
+ * Records the clusters from which the client's cluster was restored. This lets the client follow a second
+ * restore when the first one used the wrong backup. The client must never return to a cluster that it has
+ * left, nor move to one that reuses revisions it has already seen.
  */
 export class Lineage {
-  /** Clusters that were left, and those that a cluster of this client was restored from. */
+  /** The ids of the clusters that the client has left, and of those from which its clusters were restored. */
   private readonly earlier = new Set<string>();
   /** The highest compacted revision that any of this client's clusters has reported. */
   private compactedRevision: Revision = 0;
@@ -95,9 +95,9 @@ export class Lineage {
   }
 
   /**
-   * Whether another cluster is a later restore of the same origin. Siblings do not know of each other, so the
-   * test is that every revision the client has seen is compacted there. Watches then get a resync, and no
-   * condition can hold by coincidence.
+   * Whether another cluster is a later restore of the same original cluster. Two such sibling clusters do not
+   * know of each other, so the test is whether the other cluster has compacted every revision that the client
+   * has seen. Watches then get a resync, and no revision condition can hold by coincidence.
    */
   isLaterSibling({ clusterId, earlierIds = [], compactedRevision = 0 }: Origin, seen: Revision): boolean {
     if (this.earlier.has(clusterId) || !earlierIds.some((id) => this.earlier.has(id))) return false;

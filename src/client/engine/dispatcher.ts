@@ -1,6 +1,6 @@
-// Sends queued requests once per tick, batched into messages, with writes in sequence order. Chooses each
-// request's connection and stamps writes. It fails only requests that cannot be sent: the status of an
-// unreachable node, and requests too new for the node's version.
+// Sends queued requests once per tick, batched into messages, with writes in sequence order. It chooses each
+// request's connection and gives each write its stamp (session and sequence number). It fails only requests
+// that cannot be sent: a status request to an unreachable node, and requests too new for the node's version.
 
 import { KvorumError } from '../../base/errors.js';
 import { commandLevels } from '../../kv/format-level.js';

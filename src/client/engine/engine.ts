@@ -1,6 +1,9 @@
 // The client engine: finds the leader, manages sessions, retries requests and enforces deadlines. It is
 // synchronous and uses no promises, so the simulator runs it unchanged.
 //
+// A write's stamp is its session and sequence number, by which the cluster deduplicates retries. Each
+// transmission of the write is called a copy.
+//
 // Invariants: every request completes exactly once; a write that may take effect never has the outcome
 // `none`; a write never gets a new stamp while a copy with the old one can take effect. Source: Raft
 // dissertation §6.2 (finding the leader) and §6.3 (linearizable semantics by sessions).
@@ -112,7 +115,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.deadlines.size;
   }
 
-  /** The members, or before any is known the endpoints. */
+  /** Returns the members, or the endpoints if no member is known yet. */
   nodes(): { readonly nodeId: string | undefined; readonly address: string }[] {
     return this.connections.nodes();
   }
@@ -122,7 +125,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.connections.describe();
   }
 
-  /** The same by address. */
+  /** The state of every address, keyed by address. */
   reasons(): Record<string, string> {
     return this.connections.reasons();
   }
@@ -171,8 +174,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * Calls back at `atMs`, or with `isClosed` when the engine is closed before that. Returns a function that
-   * cancels it.
+   * Calls `done` at `atMs`, or earlier with `isClosed` set if the engine is closed first. Returns a function
+   * that cancels the callback.
    */
   deadline(atMs: number, done: (isClosed: boolean) => void): () => void {
     let isPending = true;

@@ -9,7 +9,7 @@ import type { PendingRequest } from './pending-request.js';
 export interface DescribedConnections {
   /** For error messages. */
   describe(): string;
-  /** By address, for `details`. */
+  /** The states keyed by address, for an error's `details`. */
   reasons(): Record<string, string>;
 }
 

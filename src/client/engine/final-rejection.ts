@@ -3,7 +3,7 @@
 import type { KvorumError } from '../../base/errors.js';
 import { isProtocolMismatch } from '../../wire/versions.js';
 
-/** The node does not accept this client's identity or protocol version. */
+/** Whether the error means that the node does not accept this client's identity or protocol version. */
 export function isFinalRejection(error: KvorumError | undefined): boolean {
   return error !== undefined && (error.code === 'DENIED' || isProtocolMismatch(error));
 }

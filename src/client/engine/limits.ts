@@ -24,24 +24,30 @@ export const storeLimits = {
 export const defaultCallTimeoutMs = 10_000;
 
 /**
- * How far a session's sequences may run ahead of the client's acknowledgement. It is half the server's
- * window, so a command with an older acknowledgement than its predecessor still fits.
+ * How far a session's sequence numbers may run ahead of the last one that the client has acknowledged. This
+ * is half the server's window, so a command still fits that window if it carries an older acknowledgement
+ * than the command before it.
  */
 export const sessionWindow = 2_048;
 
-/** Addresses the client dials at most: endpoints and members together. */
+/** The maximum number of addresses that the client dials, counting both endpoints and members. */
 export const addressesMax = 64;
 
 /** Streams open on one connection. More are rejected with OVERLOADED. */
 export const streamsMax = 1_000;
 
-/** Updates of one client queued after others on the same keys. More are rejected with OVERLOADED. */
+/**
+ * The maximum number of a client's updates that may wait for earlier updates of the same key. More are
+ * rejected with OVERLOADED.
+ */
 export const updatesWaitingMax = 10_000;
 
-/** Idle keys for which a client remembers whether updates were contended. */
+/**
+ * The maximum number of idle keys for which a client keeps its update queue, which records recent contention.
+ */
 export const idleUpdateQueuesMax = 1_000;
 
-/** Replaced sessions that may still have pending writes. */
+/** The maximum number of replaced sessions that still have pending writes. */
 export const retiredSessionsMax = 8;
 
 /** Times end in Ms and are milliseconds. Every field is an integer 1 .. 2^31-1. */

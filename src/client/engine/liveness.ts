@@ -60,8 +60,8 @@ export class Liveness {
 
   /** Marks the start of a wait on an idle connection. */
   startWaiting(nowMs: number): void {
-    // An earlier wait that was abandoned in silence still counts, so short timeouts do not delay the
-    // detection of a dead node.
+    // If an earlier wait was abandoned and the node has sent nothing since, keep that wait's start time.
+    // Otherwise short timeouts would delay the detection of a dead node.
     if (this.receivedAtMs >= this.waitingSinceMs) this.waitingSinceMs = nowMs;
     const pingAtMs = Math.max(nowMs, this.waitingSinceMs + this.context.limits.pingAfterMs);
     if (this.pingedAtMs === undefined) this.checkAlarm.set(pingAtMs);
@@ -103,8 +103,8 @@ export class Liveness {
 }
 
 /**
- * Smaller jumps are treated as clock corrections. This is well below the lifetime that a session has left
- * when it is replaced.
+ * The smallest clock jump that counts as a suspension. Smaller jumps are treated as clock corrections.
+ * Missing one is safe, because a session is replaced well over this long before it would expire.
  */
 const suspendedMsMin = 5_000;
 
@@ -126,7 +126,7 @@ export class SuspendDetector {
     this.seenAtWallMs = clock.wallMs();
   }
 
-  /** Compares the clocks; calls back before it returns when one has run ahead. */
+  /** Compares the two clocks, and calls `onSuspended` synchronously if the wall clock has jumped ahead. */
   check(nowMs: number): void {
     const wallMs = this.clock.wallMs();
     const suspendedMs = wallMs - this.seenAtWallMs - (nowMs - this.seenAtMs);
@@ -136,8 +136,8 @@ export class SuspendDetector {
   }
 }
 
-// Elapsed time that is never underestimated: the clock that advanced further counts. Setting the wall clock
-// forward overestimates it, which is safe for expiry.
+// The functions below measure elapsed time without ever underestimating it: they use whichever of the two
+// clocks advanced further. Setting the wall clock forward causes an overestimate, which is safe for expiry.
 
 /** A moment by both clocks of this machine. */
 export interface Moment {

@@ -7,7 +7,9 @@ import { encodeOutgoingFrames, type OutgoingFrame } from '../../wire/clients/req
 import { wireLimits } from '../../wire/limits.js';
 import type { PendingRequest, SentRequest } from './pending-request.js';
 
-/** Values in a frame at most, itself included; see `wireLimits.elementsMax`. */
+/**
+ * The maximum number of encoded values in one frame, counting the frame itself. See `wireLimits.elementsMax`.
+ */
 const frameValuesMax = 16;
 const framesPerMessageMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
 /** The size of a frame apart from keys and values. */

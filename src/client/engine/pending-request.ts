@@ -1,11 +1,12 @@
-// The state of one request in the engine: where it is, which of its copies may take effect, and its deadline.
+// The state of one request in the engine: where it is, which of its copies (transmissions) may take effect,
+// and its deadline.
 //
 // A request is `queued` (waiting for a session or connection), `delayed` (backing off after a rejection),
 // `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
 // the four. The implementation is one tagged record, and each transition asserts its source state.
 //
-// The count of open copies decides between the outcomes `none` and `unknown`. It must never be below the
-// number of copies that may still take effect, so only this file updates it.
+// `copiesOpen` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
+// that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
@@ -108,7 +109,9 @@ export interface RequestBase extends Timed {
   /** Any but done -> done. */
   finish(): void;
 
-  /** Gives up waiting. Without effect once completed. `cause` becomes the error's. */
+  /**
+   * Abandons the request, unless it has already completed. `cause` becomes the cause of the ABORTED error.
+   */
   cancel(cause?: unknown): void;
 }
 
@@ -125,7 +128,7 @@ export interface SentRequest extends RequestBase {
   readonly connection: RequestCarrier;
   /** Each attempt has its own id. */
   readonly requestId: number;
-  /** False while it is only in the connection's next message. */
+  /** Whether the request was transmitted. False while it is still in the connection's send buffer. */
   readonly hasLeft: boolean;
   /** When it was transmitted; until then, the time of the previous attempt. */
   readonly sentAtMs: number;

@@ -12,7 +12,7 @@ export class ReadStats {
   share = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readMs = 0;
-  /** Samples in that average since the node connected or its last trial began. */
+  /** The number of samples in `readMs` since the node connected or its last trial began. */
   samples = 0;
   triedAtMs = -Infinity;
   sampledAtMs = -Infinity;
@@ -61,8 +61,8 @@ export class ReadStats {
 }
 
 /**
- * Whether the request's duration reflects only the route. A range's depends on its size, and `minRevision`
- * may wait.
+ * Whether the request's duration depends only on the route to the node. The duration of a range depends on
+ * its size, and a read with `minRevision` may have to wait.
  */
 function isMeasured({ request, readsNewest }: PendingRequest): boolean {
   return readsNewest && request.kind === 'get' && request.minRevision === 0;
@@ -92,11 +92,11 @@ const triesMax = 3;
  */
 const enterShare = 0.7;
 const savedMsMin = 5;
-/** It stops being preferred when it takes this fraction of the leader's time. */
+/** A follower stops being preferred when its reads take this fraction of the leader's time, or more. */
 const leaveShare = 0.9;
 /**
- * It also stops after this long without a sample; otherwise a workload of only ranges would stay on it
- * however slow it became.
+ * A follower also stops being preferred after this long without a sample. Otherwise a workload of only ranges
+ * would stay on that follower however slow it became.
  */
 const sampleMsMax = 60_000;
 
@@ -179,7 +179,7 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (node === undefined || !node.hasHeardSince(this.trialAtMs) || !isEligible(node, request, nowMs))
       return undefined;
     if (node === leader) {
-      // One read is enough: `first` compares it with the follower's.
+      // One read on the leader is enough, because `first` compares its latency with the follower's.
       this.onTrial = undefined;
       return leader;
     }

@@ -51,7 +51,7 @@ interface Read {
 
 export interface EngineWrite {
   readonly kind: 'write';
-  /** The engine keeps it until the write is decided; the bytes in it must not change. */
+  /** The engine keeps the operation until the write completes, so its bytes must not change. */
   readonly operation: ClientOperation;
   readonly guard?: Guard;
 }

@@ -69,7 +69,10 @@ const storedResults: readonly string[] = [
   'LEASE_LIMIT',
   'FUTURE_REVISION',
 ];
-/** The same, or rejections of the command's bytes, which every node repeats for every copy. */
+/**
+ * Errors that are either stored results too, or rejections of the command's bytes, which every node repeats
+ * for every copy.
+ */
 const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
 
 /**

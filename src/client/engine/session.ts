@@ -21,7 +21,7 @@ export class Session {
   readonly id: SessionId;
   readonly createdClusterTimeMs: number;
   state: SessionState = 'opening';
-  /** No new writes are given to it. */
+  /** A retired session is given no new writes. */
   retired = false;
   /**
    * The local send time of the latest write that got a response. The cluster saw the session at that time or
@@ -30,7 +30,7 @@ export class Session {
   confirmedAtMs: number;
   /** The session's slot, once a node has reported it. */
   private claim: SlotClaim | undefined = undefined;
-  /** Given to the next write. */
+  /** The sequence number for the next write. */
   private nextSequence = 1;
   /** All sequences up to this one are settled. */
   private acknowledgedThrough = 0;
@@ -57,7 +57,10 @@ export class Session {
     return this.nextSequence - this.acknowledgedThrough <= sessionWindow;
   }
 
-  /** The window is full, yet most of it is settled: one old write holds it up. */
+  /**
+   * Whether the window is full although most of its writes are settled. An old pending write then keeps the
+   * window from advancing.
+   */
   get isStuck(): boolean {
     return !this.hasRoom && this.waiting < sessionWindow / 2;
   }

@@ -104,7 +104,7 @@ export class Sessions {
         if (session.state === 'opening') session.state = 'open';
         break;
       case 'leftOnTheWay':
-        // A session that is opening stays so until `openingEnded`.
+        // A session in the state `opening` stays in that state until `openingEnded` is called.
         break;
       case 'dropped':
         if (session.state === 'opening') this.kill(session);
@@ -115,7 +115,10 @@ export class Sessions {
     this.settle(session, request.sequence);
   }
 
-  /** The abandoned first write of a session was executed, or is not waited for any longer. */
+  /**
+   * Called when the abandoned first write of a session was executed (`isOpen`), or when the client stops
+   * waiting for its response.
+   */
   openingEnded(session: Session, isOpen: boolean): void {
     if (session.state !== 'opening') return;
     if (isOpen) session.state = 'open';

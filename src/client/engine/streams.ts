@@ -134,7 +134,7 @@ export class StreamTable {
   private readonly callbacks: StreamTableCallbacks;
   /** At most `streamsMax`. */
   private readonly open = new Map<number, Stream>();
-  /** Ids of this link's streams lie between the two, ascending. */
+  /** The ids of all streams opened on this link lie between `firstId` and `lastId`. */
   private firstId = Infinity;
   private lastId = -Infinity;
 

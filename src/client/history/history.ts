@@ -38,8 +38,8 @@ const differencesMax = 10_000;
 /** The number of concurrent reads. */
 const concurrentReads = 64;
 /**
- * The most deleted keys that get a compare each. With the keys named in a conflict, they fit a transaction's
- * range limit.
+ * The maximum number of deleted keys that each get their own range compare. Together with the ranges that
+ * read the keys named in a conflict, they fit a transaction's range limit.
  */
 const deletedAloneMax = storeLimits.transactionRangesMax - namedKeysMax;
 

@@ -103,7 +103,7 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
   throw new KvorumError('CONFIG', `${option}: ${name} ${fault}`);
 }
 
-/** A key that lost its first and last line looks like this, and a path hardly ever. */
+/** Matches text that may be a private key without its BEGIN and END lines. A path hardly ever matches. */
 const mayBeSecret = /\n|^[\w+/=-]{40,}$/;
 
 const reloadMs = 60_000;
@@ -115,8 +115,8 @@ const reloadAfterFailureMs = 1_000;
 /** How long a dial waits for a reload before it uses the current credentials. */
 const reloadWaitMs = 1_000;
 /**
- * The same after a lost connection, which usually has other causes, and when finding the new leader is
- * urgent.
+ * How long a dial waits for a reload after a lost connection. The wait is short because the credentials are
+ * rarely the cause, and finding the new leader is urgent.
  */
 const shortReloadWaitMs = 50;
 

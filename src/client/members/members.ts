@@ -68,8 +68,8 @@ export class MembersClient implements Members {
   ): Promise<void> {
     const given = check.optionsOf(options, 'members');
     const deadlineMs = this.#calls.nowMs() + check.timeoutOf(given.timeoutMs, this.#calls.timeoutMs);
-    // Names are resolved once, here. If the leader did it, the retry of a removal that had succeeded would
-    // remove the next instance of the name.
+    // Resolve names to ids once, on the client. If the leader resolved them, retrying a removal that had
+    // already succeeded would remove the next node with the same name.
     const members = await this.list(given);
     const by = change.by === undefined ? undefined : idNamed(members, change.by);
     const nodeId =

@@ -6,8 +6,8 @@ import { isInstanceOf } from '../../wire/node-id.js';
 import type { ClusterMember } from './types.js';
 
 /**
- * The member with that id, else the only one with that name, else `undefined`. Throws `INVALID_ARGUMENT` when
- * several have the name.
+ * Returns the member whose id is `name`, or else the only member with that name, or else `undefined`. Throws
+ * `INVALID_ARGUMENT` if several members have the name.
  */
 export function memberNamed<T extends { readonly id: string }>(
   members: readonly T[],
@@ -21,12 +21,18 @@ export function memberNamed<T extends { readonly id: string }>(
   throw new KvorumError('INVALID_ARGUMENT', `several members are called ${name}: give one of the ids ${ids}`);
 }
 
-/** The id to send for `name`; the name itself when no member has it, which the leader then validates. */
+/**
+ * Returns the id to send for `name`. If no member matches, it returns `name` unchanged, and the leader
+ * validates it.
+ */
 export function idNamed(members: readonly ClusterMember[], name: string): string {
   return memberNamed(members, name)?.id ?? name;
 }
 
-/** As `idNamed`, for a member that is replaced by `byId`: never the replacement itself, which may share its name. */
+/**
+ * Like `idNamed`, for the member that `byId` replaces. It never returns `byId`, although the replacement may
+ * have the same name.
+ */
 export function replacedIdNamed(members: readonly ClusterMember[], name: string, byId: string): string {
   return idNamed(
     members.filter(({ id }) => id !== byId),

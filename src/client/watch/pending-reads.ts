@@ -15,7 +15,7 @@ export class PendingReads<T> {
   readonly #engine: ClientEngine;
   readonly #waiting: PendingRead<T>[] = [];
   #isOver = false;
-  /** Delivered only to the first caller. */
+  /** The error that ended the iterator. Only the first `next` call receives it. */
   #error: KvorumError | undefined;
 
   constructor(engine: ClientEngine) {

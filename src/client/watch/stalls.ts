@@ -1,5 +1,6 @@
-// Lets a waiter notice that its watch delivers nothing, so that it can poll instead. A watch stalls while no
-// node accepts it, for example because the client has reached its limit of watches.
+// Lets a waiting recipe, such as a lock or queue, detect that its watch has stalled, so that it can poll
+// instead. A watch stalls while no node accepts it, for example because the client has reached its limit of
+// watches.
 
 import type { ClientEngine } from '../engine/engine.js';
 import type { Watch, WatchBatch } from './types.js';
@@ -8,8 +9,8 @@ import type { Watch, WatchBatch } from './types.js';
 export const pollMs = 500;
 
 /**
- * The next batch; `undefined` when the watch has ended. After `stalled` the watch must be closed, because its
- * next batch would be lost.
+ * Resolves with the next batch, with `undefined` if the watch has ended, or with `stalled`. After `stalled`
+ * the caller must close the watch, because its next batch would be lost.
  */
 export function nextOrStall(engine: ClientEngine, watch: Watch): Promise<WatchBatch | 'stalled' | undefined> {
   return new Promise((resolve, reject) => {

@@ -53,11 +53,15 @@ const silenceMsMax = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
 const reopenMsMax = 1_000;
 const moveMsMax = 1_000;
-/** Attempts on nodes that do not support watches, since other nodes may be newer. */
+/**
+ * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
+ * version.
+ */
 const unsupportedMax = 8;
 /**
- * A restore raises revisions by 2^32 or more (kv/backup/writer.ts); a watch sees that jump minus the writes
- * made after the backup. To a node it looks like any other compaction.
+ * The smallest jump in revisions that the client treats as a restore. A restore raises revisions by 2^32 or
+ * more (kv/backup/writer.ts), and a watch sees that jump minus the writes made after the backup. The node
+ * cannot report the restore, because to the node it looks like any other compaction.
  */
 const restoredLeapMin = 2 ** 31;
 
@@ -303,7 +307,10 @@ function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
   return new WatchEvent(key, modRevision, entry, previous && new Entry(previous));
 }
 
-/** A watch at revision 0 has seen nothing that a restore could undo. */
+/**
+ * Whether the jump from `cursor` to `revision` indicates a restore. Always false for a watch at revision 0,
+ * which has seen nothing that a restore could undo.
+ */
 function isRestoredSince(cursor: WatchPosition | undefined, revision: Revision): boolean {
   return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoredLeapMin;
 }

@@ -27,7 +27,10 @@ export class OpenWatch implements Watch {
   #next = 0;
   /** The position after the last batch read; `undefined` until the start position is known. */
   #taken: WatchPosition | undefined;
-  /** The reader left with unread batches, so the received position does not apply. */
+  /**
+   * True if unread batches were dropped. `position` must then report the last batch read, not the last one
+   * received.
+   */
   #isCut = false;
   #isOver = false;
   #endedWith: KvorumError | undefined;
@@ -67,7 +70,8 @@ export class OpenWatch implements Watch {
   }
 
   get position(): WatchPosition | undefined {
-    // With nothing unread, progress notifications count too.
+    // If no batch is unread, use the subscription's position, which also advances with progress
+    // notifications.
     return this.#isCut || this.#hasUnread ? this.#taken : this.#subscription.position;
   }
 
