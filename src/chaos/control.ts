@@ -10,7 +10,10 @@ export interface ChaosNode {
   /** The node's own host:port, bypassing the proxies. */
   readonly address: string;
   readonly dataDirectory: string;
-  /** The directory where the node records its synced offsets, which torn-tail faults use. */
+  /**
+   * The directory where the node records the synced offsets of its WAL. Torn-tail faults use them to damage
+   * only unsynced bytes.
+   */
   readonly chaosFolder: string;
 }
 
@@ -60,7 +63,7 @@ export interface MirrorResult {
   readonly keys: number;
   /** Keys that differ between the two clusters. */
   readonly different: readonly string[];
-  /** How often the mirror could not resume and needed a full copy. */
+  /** The number of times that the mirror could not resume and needed a full copy. */
   readonly timesAnew: number;
   /** Why the switchover failed. If set, nothing was compared. */
   readonly trouble?: string;

@@ -1,5 +1,6 @@
-// Measures the coverage of a run, because a pass means little if few operations or faults occurred. The
-// required minimums follow from the run's duration and plan. It checks no guarantee. Pure.
+// Measures how much a chaos run tested, because a pass means little if few operations or faults occurred. The
+// required minimums follow from the run's duration and plan. This file checks no guarantee and has no side
+// effects.
 
 import { statsOf, type ChaosStats } from './report/stats.js';
 import {
@@ -24,9 +25,9 @@ export interface NodeCoverage {
   readonly id: string;
   /** The number of faults on this node or its peer links. */
   readonly faults: number;
-  /** How long it did not respond during a fault on it, or while recovering from one. */
+  /** How long the node was unresponsive during a fault on it, or while recovering from such a fault. */
   readonly heldMs: number;
-  /** How long it did not respond without a fault on it. */
+  /** How long the node was unresponsive although no fault affected it. */
   readonly silentMs: number;
   /** Notes about anything unusual. May be empty. */
   readonly words: string;
@@ -42,7 +43,7 @@ export interface Coverage {
   readonly ledShare: number;
   readonly gaps: readonly LeaderGap[];
   readonly leaderChanges: readonly LeaderChange[];
-  /** How many of them no fault explains. */
+  /** The number of leader changes that no fault explains. */
   readonly unexplainedLeaderChanges: number;
   readonly nodes: readonly NodeCoverage[];
 }
@@ -52,8 +53,8 @@ const acknowledgedShareMin = 1 / 50;
 /** The required fraction of planned faults. Some are skipped because no node is available. */
 const faultsShareMin = 1 / 2;
 /**
- * The required leader changes per fault that kills or stops the leader. There may be no leader at that
- * moment.
+ * The required number of leader changes per fault that kills or stops the leader. It is below 1 because the
+ * cluster may have no leader when such a fault starts.
  */
 const changesShareMin = 1 / 4;
 
@@ -141,7 +142,7 @@ function describeShortfall(
   return `Too little was tested to rely on the result: ${facts.join(', ')}. ${why}`;
 }
 
-/** A shorter silence is just one late status response. */
+/** A node that is unresponsive for less than this time has only sent one status response late. */
 const silentMsMin = 1_000;
 
 function nodesOf(evidence: ChaosEvidence): NodeCoverage[] {

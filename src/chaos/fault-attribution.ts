@@ -1,5 +1,6 @@
-// Determines which faults prevented a node from leading: a fault on the node itself, or several that together
-// cut it off from a majority. Other faults explain nothing. Pure.
+// Determines which faults prevented a node from leading: a fault on the node itself, or several faults that
+// together cut it off from a majority. The effect of one fault on one node or link is called an obstacle.
+// This file has no side effects.
 
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
@@ -84,7 +85,8 @@ export class Obstacles {
   /** When the node was first seen participating after `afterNs`, or `Infinity`. */
   private recoveredAt(node: string, afterNs: number): number {
     const back = this.phases.get(node)?.find(({ condition, fromNs, toNs }) => {
-      // A phase from before the fault lasts until the next poll, and must not count.
+      // A phase that began before the fault is recorded as lasting until the next poll, so it does not show
+      // that the node has recovered.
       return participatingStates.has(condition) && (fromNs >= afterNs || toNs > afterNs + pollNs);
     });
     return back === undefined ? Infinity : Math.max(afterNs, back.fromNs);

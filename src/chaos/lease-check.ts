@@ -18,7 +18,7 @@ export interface LeaseRecord {
   readonly written: HistoryOutcome['st'];
   /** `isAlive`: the holder still considered the lease alive after the response arrived. */
   readonly looks: readonly { readonly found: number; readonly isAlive: boolean }[];
-  /** True if the cluster acknowledged the revocation. Any other lease counts as abandoned. */
+  /** True if the cluster acknowledged the revocation. Otherwise the lease counts as abandoned. */
   readonly revoked: boolean;
   /** The key count after the revocation. This and `deletion` are absent if the read failed. */
   readonly afterRevoke?: number | undefined;
@@ -33,9 +33,9 @@ export interface LeaseCheckResult {
   /** `revoked` and `abandoned` count only leases known to have had keys. */
   readonly revoked: number;
   readonly abandoned: number;
-  /** Reads that had to find all keys. */
+  /** The number of reads made while a lease was alive. Each of them must find all keys of the lease. */
   readonly looks: number;
-  /** Deletions that were checked in the history. */
+  /** The number of deletions whose atomicity was checked in the store's history. */
   readonly deletions: number;
 }
 

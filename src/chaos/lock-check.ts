@@ -14,11 +14,13 @@ export type LockRecord =
       /** `from` is when the client acquired the lock, and `until` when it last confirmed that it held it. */
       readonly from: number;
       readonly until: number;
-      /** An upper bound on the leases it used to acquire the lock. */
+      /** An upper bound on the number of leases that the client used to acquire the lock. */
       readonly tries: number;
       /** True if the cluster acknowledged the release. */
       readonly released: boolean;
-      /** True if it won an election on the lock's name. Candidates and lock waiters share one queue. */
+      /**
+       * True if the client won an election on the lock's name. Candidates and lock waiters share one queue.
+       */
       readonly isElected: boolean;
     }
   /** The client gave up or was rejected. */

@@ -34,7 +34,7 @@ export interface NodePhase {
 export interface Leadership {
   readonly term: number;
   readonly node: string;
-  /** When it was first and last seen to lead. */
+  /** `fromNs` and `toNs` are when the node was first and last seen as leader. */
   readonly fromNs: number;
   toNs: number;
   /** When the node was first known to have lost leadership, from its own report or from a new leader. */

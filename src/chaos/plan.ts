@@ -22,7 +22,7 @@ interface FaultKind {
   readonly holds: 'process' | 'nothing';
   /** True if it destroys durable data, and so may affect at most a minority. */
   readonly damages: boolean;
-  /** True if it needs more than the client links, and so cannot be used on an external cluster. */
+  /** True if the fault affects nodes or peer links, and so cannot be used on an external cluster. */
   readonly needsOwnNodes: boolean;
 }
 
@@ -274,9 +274,9 @@ export const fatalFaults: readonly FaultName[] = ['loss', 'rescue'];
 export const tlsFaults: readonly FaultName[] = ['certificates'];
 
 /**
- * The defaults omit the fatal faults, which lose acknowledged writes by design. They also omit `rot`: LevelDB
- * can abort the process on an inconsistent table, at every start until the store is deleted. That gives no
- * wrong responses, but no recovery either.
+ * The faults that a run uses by default. The fatal faults are omitted because they lose acknowledged writes
+ * by design. `rot` is omitted because LevelDB can abort the process on an inconsistent table, at every start
+ * until the store is deleted. The node then gives no wrong responses, but it never recovers.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
   (name) => name !== 'rot' && !fatalFaults.includes(name) && !tlsFaults.includes(name),
@@ -288,10 +288,10 @@ export const clientSideFaults: readonly FaultName[] = faultNames.filter(
 );
 
 export interface PlannedFault {
-  /** From 1, in the order of `atMs`. */
+  /** Faults are numbered from 1, in the order of `atMs`. */
   readonly id: number;
   readonly kind: FaultName;
-  /** From the start of the load. */
+  /** The start time, in milliseconds after the load begins. */
   readonly atMs: number;
   readonly durationMs: number;
   readonly scope: Scope;
@@ -313,7 +313,7 @@ export interface PlanOptions {
   readonly nodes: number;
   /** The duration of the load, excluding startup and healing. */
   readonly durationMs: number;
-  /** Not empty. */
+  /** The fault kinds to choose from. The list must not be empty. */
   readonly faults: readonly FaultName[];
 }
 

@@ -73,9 +73,12 @@ export interface ChaosEvidence {
   readonly plan: ChaosPlan;
   readonly clients: number;
   readonly keys: number;
-  /** In the order reported. Includes the final reads, as client `final`. */
+  /**
+   * All operations, in the order in which they were reported. The final reads are included, under the client
+   * name `final`.
+   */
   readonly operations: readonly HistoryOperation[];
-  /** In the order in which they were reported. */
+  /** The shop's operations, in the order in which they were reported. */
   readonly orders: readonly OrderRecord[];
   /** The records of all watchers, each watcher's in delivery order. */
   readonly watched: readonly WatcherRecord[];
@@ -92,7 +95,7 @@ export interface ChaosEvidence {
   readonly loss?: Loss;
   readonly mirrored?: MirrorResult;
   readonly phases: readonly NodePhase[];
-  /** In the order in which they were noticed. */
+  /** The periods in which each node led, in the order in which they were noticed. */
   readonly leaderships: readonly Leadership[];
   readonly troubles: readonly NodeWarning[];
   /** The violations that the observer found. */
@@ -115,8 +118,8 @@ export interface ChaosEvidence {
 const bootstrapTimeoutMs = 60_000;
 const convergeTimeoutMs = 90_000;
 /**
- * Many times the longest TTL, because leases do not expire while the leader is starved of CPU or there is
- * none.
+ * How long the run waits for leases to expire. It is many times the longest TTL, because leases do not expire
+ * while there is no leader or the leader is starved of CPU.
  */
 const expiryTimeoutMs = 90_000;
 /** Covers the longest operation timeout plus closing the client. */

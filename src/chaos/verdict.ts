@@ -46,7 +46,10 @@ export interface Verdict {
   readonly tested: Coverage;
 }
 
-/** Keys are retired before their histories grow long, so a search that takes longer than this is stuck. */
+/**
+ * The time limit of the linearizability check. The load replaces its keys before their histories grow long,
+ * so a search that takes longer is stuck.
+ */
 const linearizabilityBudgetMs = 120_000;
 
 export function evaluateRun(evidence: ChaosEvidence): Verdict {

@@ -30,7 +30,7 @@ export interface WatchCheckResult {
   readonly problems: readonly string[];
   readonly watchers: number;
   readonly changes: number;
-  /** The number of acknowledged writes that watchers had to receive. */
+  /** The number of acknowledged writes that watchers were required to receive. */
   readonly expected: number;
   /** The number of resyncs. */
   readonly gone: number;
@@ -78,7 +78,7 @@ export function checkWatcherRecords(
 
 interface WatcherHistory {
   readonly problems: readonly string[];
-  /** By revision and key. */
+  /** The changes that the watcher received, by revision and key. */
   readonly changes: ReadonlyMap<string, Change>;
   /** Whether the watcher had to receive the events of this revision. */
   covers(revision: number): boolean;

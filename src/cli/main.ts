@@ -16,7 +16,7 @@ interface CommandGroup {
   readonly load: () => Promise<(program: Command) => unknown>;
 }
 
-/** In the order in which the help lists them. */
+/** The command groups, in the order in which the help lists them. */
 const commandGroups: readonly CommandGroup[] = [
   { names: ['--version', '-V'], load: async () => () => undefined },
   { names: ['start'], load: async () => (await import('./commands/start.js')).addStartCommand },
@@ -85,7 +85,7 @@ function configureCommand(command: Command): void {
   });
   parseBooleanVariables(command);
   if (takesArguments) return;
-  // Here the flag cannot be mistaken for a key or a value.
+  // This command takes no arguments, so -V cannot be mistaken for a key or a value.
   command.addOption(new Option('-V, --version').hideHelp());
   command.on('option:version', () => {
     process.stdout.write(`${packageVersion()}\n`);

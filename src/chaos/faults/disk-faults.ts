@@ -13,7 +13,7 @@ import {
   syncNoteName,
 } from '../../storage/disk/sync-notes.js';
 
-/** A node's data directory, and the directory of its sync notes. */
+/** A node's data directory, and the directory where the node records the synced offsets of its WAL. */
 export interface NodeDirectories {
   readonly dataDirectory: string;
   readonly chaosFolder: string;

@@ -55,12 +55,15 @@ const blockedSyncMs = [5, 60] as const;
 /** Long enough for every running node to report its status. */
 const healthPollMs = 1_000;
 
-/** On a busy machine, nodes that another fault has just restarted need seconds before they elect a leader. */
+/**
+ * How long a fault waits for a leader. On a busy machine, nodes that another fault has just restarted need
+ * seconds to elect one.
+ */
 const leaderMsMax = 60_000;
 
 /**
- * How long the fault waits for a new member to become a voter. Other faults may delay it, so it keeps trying
- * afterwards.
+ * How long the fault waits for a new member to become a voter. Other faults may delay the join, so the member
+ * keeps trying afterwards.
  */
 const joinMsMax = 60_000;
 

@@ -136,8 +136,10 @@ export class Leaseholder {
   }
 
   /**
-   * Finds the deletion revision and counts the keys around it. A restored cluster rejects counts at old
-   * revisions, whereas the histories of two keys could come from two clusters with different revisions.
+   * Finds the revision that deleted the lease's first key, and counts the lease's keys just before and at
+   * that revision. Counting is safe across a restore, because a restored cluster rejects counts at old
+   * revisions. Comparing the histories of two keys is not: they could come from two clusters with different
+   * revisions.
    */
   private async deletionOf(prefix: string): Promise<LeaseRecord['deletion']> {
     const [last] = (await resultOf(this.client.history(`${prefix}0`, this.context.options()))) ?? [];

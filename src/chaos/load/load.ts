@@ -18,7 +18,10 @@ import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
 import { Watcher } from './watcher.js';
 
-/** Each operation picks one of these timeouts. Short ones produce unknown outcomes, and long ones retries. */
+/**
+ * Each operation picks one of these timeouts. Short timeouts produce unknown outcomes, and long timeouts
+ * exercise retries.
+ */
 const timeoutsMs = [400, 1_500, 4_000, 8_000];
 const longTimeoutsMs = [30_000];
 /** Operations are reported this often. */

@@ -23,7 +23,7 @@ export interface WatcherSettings {
 }
 
 const clientLifetimeMsMax = 10_000;
-/** How long it waits for the remaining events when the load ends. */
+/** How long the watcher waits for the remaining events when the load ends. */
 const drainMsMax = 8_000;
 /** The pause before a retry when the cluster does not respond. */
 const retryMs = 200;

@@ -41,7 +41,7 @@ export function isWrite({ op }: HistoryOperation): boolean {
   return op !== 'get';
 }
 
-/** Whether it was acknowledged as a write that changed something. */
+/** Whether the operation is an acknowledged write that changed something. */
 export function isEffectiveWrite({ op, out }: HistoryOperation): boolean {
   return op !== 'get' && out.st === 'ok' && !(op === 'delete' && out.n === 0);
 }

@@ -54,7 +54,8 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
       newest = Math.max(newest, modRevision);
     }
   }
-  // --if-unchanged writes only keys whose revisions are this cluster's own.
+  // --if-unchanged needs no revision raise: it writes only keys whose exported revisions came from this
+  // cluster.
   let raised: Raised = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
   const counts: Counts = { written: 0, same: 0, left: 0 };
   let through = 0;
@@ -83,12 +84,17 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
 }
 
 interface Raised {
-  /** No further raise is needed up to this revision. */
+  /**
+   * The cluster's revision needs no further raise until an imported key has a `modRevision` above this value.
+   */
   readonly reached: number;
   readonly warning?: string;
 }
 
-/** Keeps later revisions, stamped keys and fencing tokens above those of the exporting cluster. */
+/**
+ * Raises the cluster's revision to at least `wanted`, so that later revisions, keys written by `putStamped`
+ * and fencing tokens are above those of the exporting cluster.
+ */
 async function raiseTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<Raised> {
   const { json, timeoutMs, signal } = options;
   const current = async (): Promise<number> =>

@@ -1,10 +1,11 @@
-// Raises the revision of a cluster that receives another cluster's keys, for `import` and `mirror`.
+// Raises the revision of a cluster that receives another cluster's keys, so that revisions and fencing tokens
+// do not go backwards when clients switch to it. `import` and `mirror` use this.
 
 import { KvorumError, type Kvorum, type WriteOptions } from '../../client/index.js';
 
 /**
- * Returns a warning if the cluster's format level does not support the raise. The caller carries on, because
- * the keys matter more in an emergency, and the operator can raise the revision afterwards.
+ * Raises the cluster's revision, or returns a warning if its format level does not support that. This is not
+ * an error: in an emergency the keys matter more, and the operator can raise the revision afterwards.
  */
 export async function raiseOrWarn(
   client: Pick<Kvorum, 'raiseRevision'>,

@@ -88,9 +88,10 @@ export async function saveDataDirectory(
 }
 
 /**
- * The directory for the temporary copy of the store. Next to an output file, its name is derived from the
- * data directory, which only one run can lock. Runs for other directories therefore do not touch it, and the
- * next run for this one removes what a killed run left.
+ * The directory for the temporary copy of the store. When it is next to an output file, its name is derived
+ * from the data directory, which only one backup command can lock. Backups of other data directories
+ * therefore never touch it, and the next backup of the same data directory removes what a killed command left
+ * behind.
  */
 function scratchOf(file: string, dataDirectory: string): string {
   if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);

@@ -3,8 +3,8 @@
 import { UsageError } from '../terminal/exit-codes.js';
 
 /**
- * Fits the largest key and value with every byte escaped as six characters. It cannot be much higher: at 8
- * MiB the string pattern in entry-lines.ts overflows the stack.
+ * The maximum line length. It fits the largest key and value with every byte escaped as six characters. The
+ * limit cannot be much higher: at 8 MiB the string pattern in entry-lines.ts overflows the stack.
  */
 const lineBytesMax = 7 * 1_048_576;
 const lineFeed = 0x0a;

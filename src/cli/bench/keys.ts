@@ -10,7 +10,10 @@ export const keyDistributions = ['sequential', 'uniform', 'zipfian'] as const;
 export type KeyDistribution = (typeof keyDistributions)[number];
 
 const zipfianExponent = 0.99;
-/** A prime that spreads the hot keys over the key space, unless its size is a multiple of it. */
+/**
+ * A prime multiplier that spreads the hot keys over the key space. It fails only if the number of keys is a
+ * multiple of this prime.
+ */
 const stride = 1_000_003;
 
 /** The key for an index. The etcd comparison in test/bench uses the same keys. */

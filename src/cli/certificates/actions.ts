@@ -107,8 +107,9 @@ export async function rotate({
 }
 
 /**
- * Asks for confirmation, because this machine cannot see which certificates others use, and a user who missed
- * the end of a step may run the command again.
+ * Asks the user to confirm the precondition of a rotation step. This machine cannot see which certificates
+ * other machines use, and a user who missed the end of one step could start the next by repeating the
+ * command.
  */
 async function isConfirmed(step: RotationStep, before: string, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {

@@ -36,7 +36,7 @@ export function prepareKeyDirectory(directory: string): void {
   ignoreInGit(directory, ['*.key', '*.key.*.tmp']);
 }
 
-/** Larger than a system's entire CA bundle. */
+/** The size limit for a certificate or key file. It is larger than a system's entire CA bundle. */
 const fileBytesMax = 1_048_576;
 
 export function readText(path: string): NamedText {

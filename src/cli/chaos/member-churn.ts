@@ -25,7 +25,7 @@ export interface MemberChurnOptions {
 const retryMs = 200;
 const callTimeoutMs = 5_000;
 
-/** Deletes a stopped node's data directory and its disk-fault notes. */
+/** Deletes a stopped node's data directory, and the synced offsets that it recorded for disk faults. */
 export function removeData({ dataDirectory, chaosFolder }: ChaosNode): void {
   rmSync(dataDirectory, { recursive: true, force: true, maxRetries: 5 });
   for (const name of readdirSync(chaosFolder)) {
@@ -46,7 +46,7 @@ export class MemberChurn {
     this.options = options;
   }
 
-  /** The flags that make a node join, as long as it does not belong to a cluster. */
+  /** The flags that make a node join. Empty once the node belongs to a cluster. */
   flagsOf(nodeId: string): string[] {
     const { nodes, addressOf } = this.options;
     if (!this.joining.has(nodeId) || this.memberId(nodeId) !== undefined) return [];

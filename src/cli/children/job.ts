@@ -1,20 +1,24 @@
-// A job is a user's command together with every process that it has started. This file finds and signals
-// those processes. A process that starts a session of its own (a daemon) has left the job.
+// Finds and signals the processes of a job, which is a user's command together with every process that the
+// command has started. A process that starts its own session (a daemon) is no longer part of the job.
 
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Plain JSON, because the watchdog receives it through a pipe. */
+/**
+ * Identifies the processes of one job. It must be plain JSON, because the watchdog receives it through a
+ * pipe.
+ */
 export interface Job {
   /** The command's first process. */
   readonly pid: number;
   /**
-   * Set when the job shares the session of kvorum: the name of an environment variable that its processes
-   * inherit. Without it, the job is the session and the process group that `pid` leads.
+   * The name of an environment variable that the job's processes inherit, and that identifies them. It is set
+   * only when the job shares kvorum's session. Otherwise the job consists of the session and the process
+   * group that `pid` leads.
    */
   readonly marker?: string | undefined;
-  /** The shared session, where the system reports it. */
+  /** The ID of kvorum's session, if the system reports it. It is used only together with `marker`. */
   readonly session?: number | undefined;
-  /** The first process has exited, so its pid may belong to another process. */
+  /** True once the first process has exited. From then on, `pid` may belong to an unrelated process. */
   hasExited: boolean;
 }
 
@@ -23,11 +27,17 @@ export interface ProcessInfo {
   readonly parent: number;
   readonly group: number;
   readonly session: number;
-  /** Whether it receives the signals of its terminal's keyboard. */
+  /**
+   * Whether the process is in its terminal's foreground group, and so receives keyboard signals such as
+   * Ctrl-C.
+   */
   readonly isForeground: boolean;
 }
 
-/** `undefined`: the system has no /proc, or the process has exited. Zombies do not count: many containers never reap them. */
+/**
+ * Reads a process's entry in /proc. Returns `undefined` if the system has no /proc or the process has exited.
+ * A zombie counts as exited, because many containers never reap zombies.
+ */
 export function processInfo(pid: number): ProcessInfo | undefined {
   const stat = readProcFile(pid, 'stat');
   if (stat === undefined) return undefined;
@@ -53,7 +63,7 @@ function processTable(): readonly ProcessInfo[] | undefined {
 
 /** The jobs that still have a process. */
 export function runningJobs(jobs: readonly Job[]): readonly Job[] {
-  // A scan misses a process whose parent forks it and exits meanwhile. The second scan finds it.
+  // Scan twice: one scan can miss a child whose parent forks and exits during that scan.
   const tables = [processTable(), processTable()];
   return jobs.filter((job) =>
     tables.some((table) => targetsOf(job, table).some((target) => send(target, 0))),
@@ -64,7 +74,7 @@ export function signalJob(job: Job, signal: NodeJS.Signals): void {
   for (const target of targetsOf(job, processTable())) send(target, signal);
 }
 
-/** Arguments for kill(2): pids, and negated ids of process groups. */
+/** Returns the kill(2) targets that cover the job: pids, and negated process group IDs. */
 function targetsOf(job: Job, table: readonly ProcessInfo[] | undefined): readonly number[] {
   const first = job.hasExited ? [] : [job.pid];
   if (job.marker === undefined) {
@@ -76,13 +86,17 @@ function targetsOf(job: Job, table: readonly ProcessInfo[] | undefined): readonl
   const inSession = (table ?? []).filter(({ session }) => session === job.session);
   const marked = inSession.filter(({ pid }) => readProcFile(pid, 'environ')?.includes(`${job.marker}=`));
   const pids = new Set([...first, ...marked.map(({ pid }) => pid)]);
-  // Descendants count even if they have cleared their environment. The loop also visits what it adds.
+  // Descendants belong to the job even if they have cleared their environment. The loop also visits the pids
+  // that it adds, so it finds descendants at any depth.
   for (const ancestor of pids)
     for (const { pid, parent } of inSession) if (parent === ancestor) pids.add(pid);
   return [...pids];
 }
 
-/** Returns whether the target exists. One that belongs to another user, as under sudo, does. */
+/**
+ * Sends the signal and returns whether the target exists. EPERM means that the target exists but belongs to
+ * another user, as under sudo.
+ */
 function send(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal);

@@ -1,5 +1,6 @@
-// Runs users' commands for `lock`, `elect` and `watch --exec`. It forwards signals to all their processes,
-// waits for them, and leaves none running, even if kvorum itself is killed.
+// Runs users' commands for `lock`, `elect` and `watch --exec`. The supervisor forwards signals to every
+// process of a command and waits for those processes to exit. No process is left running, even if kvorum
+// itself is killed.
 
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -8,18 +9,24 @@ import { isatty } from 'node:tty';
 import { processInfo, runningJobs, signalJob, type Job } from './job.js';
 import { Watchdog } from './watchdog.js';
 
-/** How long remaining processes may clean up after a signal, before they get the next stronger one. */
+/** How long the remaining processes get to clean up after a signal, before a stronger signal is sent. */
 const cleanupMs = 10_000;
 const pollMs = 25;
-/** Finished jobs are forgotten this often, before the system can reuse their ids. */
+/**
+ * Finished jobs are removed from the list this often, so that no signal goes to a pid that the system has
+ * reused.
+ */
 const pruneMs = 1_000;
 
-/** A terminal sends these to its whole foreground group. */
+/** A terminal sends these signals to every process in its foreground group. */
 const keyboardSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT'];
 const endingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGHUP'];
 
 export class Supervisor implements AsyncDisposable {
-  /** Ctrl-Z and password prompts work only in the terminal's foreground group. Windows has no groups. */
+  /**
+   * Whether commands run in kvorum's own process group. They do on a terminal, because Ctrl-Z and password
+   * prompts work only in the foreground group, and on Windows, which has no process groups.
+   */
   readonly #sharesGroup = process.platform === 'win32' || [0, 1, 2].some((descriptor) => isatty(descriptor));
   readonly #watchdog = new Watchdog();
   readonly #pruning = setInterval(() => this.#prune(), pruneMs).unref();
@@ -27,7 +34,7 @@ export class Supervisor implements AsyncDisposable {
   readonly #received = new Set<NodeJS.Signals>();
   #jobs: readonly Job[] = [];
 
-  /** As `spawn` of Node. */
+  /** Starts a command like Node's `spawn`, and tracks it as a job. */
   spawn(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
     const marker = this.#sharesGroup ? `KVORUM_JOB_${randomBytes(8).toString('hex')}` : undefined;
     const env = marker === undefined ? options.env : { ...options.env, [marker]: '1' };
@@ -57,9 +64,10 @@ export class Supervisor implements AsyncDisposable {
     await this.#killAfter(graceMs);
   }
 
-  /** Ends what the commands have left running. Resolves when no process is left. */
+  /** Terminates any processes that the commands have left running. Resolves when all of them have exited. */
   async [Symbol.asyncDispose](): Promise<void> {
-    // A further signal would interrupt the cleanup that an earlier one has started.
+    // If the jobs have already received a signal, give them time to clean up. Another signal would interrupt
+    // that cleanup.
     if (!this.#received.has('SIGTERM')) {
       if (endingSignals.some((signal) => this.#received.has(signal))) await this.#waitForExit(cleanupMs);
       this.#send('SIGTERM');

@@ -1,11 +1,15 @@
-// The watchdog's program. Each line on stdin lists the jobs of the parent. Stdin closes when the parent exits,
-// even by SIGKILL; the watchdog then kills the jobs of the last line.
+// The watchdog process, which kills the user's commands if kvorum dies. Each line on stdin lists the parent's
+// current jobs. Stdin closes when the parent exits, even by SIGKILL, and the watchdog then kills the jobs
+// listed on the last line.
 
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runningJobs, signalJob, type Job } from './job.js';
 
-/** A job may fork while it is being killed. One that belongs to another user cannot be killed at all. */
+/**
+ * The maximum number of SIGKILL rounds. Several may be needed because a job can fork while it is being
+ * killed. The limit exists because another user's process cannot be killed at all.
+ */
 const roundsMax = 100;
 const roundMs = 20;
 

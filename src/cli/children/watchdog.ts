@@ -1,11 +1,15 @@
-// Starts a process that kills the given jobs if this process dies without ending them.
+// Starts the watchdog, a separate process that kills the user's commands if kvorum dies without terminating
+// them.
 
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import type { Job } from './job.js';
 
-/** By way of the package's root, so that it also resolves when this file runs from its source. */
+/**
+ * The path of the watchdog's script. It goes through the package root to dist, so that it also resolves when
+ * this file runs from src.
+ */
 const program = fileURLToPath(new URL('../../../dist/cli/children/watchdog-process.js', import.meta.url));
 
 export class Watchdog {
@@ -14,7 +18,7 @@ export class Watchdog {
   constructor() {
     const child = spawn(process.execPath, [program], {
       stdio: ['pipe', 'ignore', 'ignore'],
-      // In its own session it survives a SIGKILL to the process group of kvorum.
+      // In a session of its own, the watchdog survives a SIGKILL that is sent to kvorum's process group.
       detached: true,
       windowsHide: true,
       env: { ...process.env, NODE_OPTIONS: undefined },
@@ -28,7 +32,10 @@ export class Watchdog {
     this.#input = (child.stdin as Socket).on('error', () => undefined).unref();
   }
 
-  /** Replaces the jobs to kill. The pipe holds the line until the watchdog has started. */
+  /**
+   * Replaces the list of jobs that the watchdog would kill. The pipe buffers the list if the watchdog has not
+   * started yet.
+   */
   guard(jobs: readonly Job[]): void {
     this.#input.write(`${JSON.stringify(jobs)}\n`);
   }

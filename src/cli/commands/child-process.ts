@@ -1,5 +1,6 @@
-// Runs the command of `kvorum lock` and `kvorum elect`. None of its processes may run while another client
-// holds the lock, so they end before the release, and are terminated when the lock is lost.
+// Runs the user's command for `kvorum lock` and `kvorum elect`. No process of the command may run while
+// another client holds the lock. The processes therefore end before the lock is released, and are terminated
+// if the lock is lost.
 
 import { once } from 'node:events';
 import type { Term } from '../../client/index.js';
@@ -9,12 +10,15 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { guardText } from '../terminal/guard.js';
 import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js';
 
-/** The part of the TTL between the moment at which this client gives a lease up and its expiry. */
+/**
+ * The time between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. The client treats its
+ * lease as lost this long before the lease expires.
+ */
 const gracePart = 1 / 10;
 
 /**
- * Runs `command` until all its processes have exited. Returns the exit code of the first one, or 128 plus the
- * number of the signal that ended it.
+ * Runs `command` until all its processes have exited. Returns the exit code of the first process, or 128 plus
+ * the number of the signal that ended that process.
  */
 export async function runWhileHeld(
   term: Term,
@@ -36,7 +40,8 @@ export async function runWhileHeld(
   } catch (error) {
     throw new UsageError(`cannot run ${program}: ${(error as Error).message}`);
   } finally {
-    // Signals and the loss of the lock still apply to the remaining processes.
+    // Wait before removing the handlers, so that forwarded signals and the loss of the lock still reach the
+    // remaining processes.
     await supervisor[Symbol.asyncDispose]();
     term.signal.removeEventListener('abort', stop);
     interruption.forwardTo(undefined);

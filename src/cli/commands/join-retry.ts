@@ -18,9 +18,9 @@ export interface JoinRetry {
 }
 
 /**
- * Moves a member that has never received the log to the address it was started with. A member that has
- * received it is left alone: its command line may be older than a `kvorum member move`. Resolves with false
- * when `--join` leads to another cluster.
+ * Registers the address that this node was started with, if the node has joined but has never received the
+ * log. A member that has received the log keeps its address, because its command line may predate a `kvorum
+ * member move`. Resolves with false if `--join` points to a different cluster.
  */
 export async function correctAddress({ client, server, options, wait, say }: JoinRetry): Promise<boolean> {
   const members = await client.members.list(options);
@@ -47,7 +47,10 @@ export async function correctAddress({ client, server, options, wait, say }: Joi
   return true;
 }
 
-/** A warning when a member without a vote is started with another `--replace` or `--learner` than at first. */
+/**
+ * Returns a warning if a non-voting member is started with `--replace` or `--learner` flags that differ from
+ * those of its original join.
+ */
 export async function ignoredJoinFlags(
   directory: LocalMember,
   {

@@ -84,7 +84,10 @@ function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', des
     );
 }
 
-/** Why a change that the leader accepted had no effect on `member`; `undefined` when it had one. */
+/**
+ * Explains why a change that the leader accepted had no effect. `member` is the node's state before the
+ * change. Returns `undefined` if the change had an effect.
+ */
 function whyUnchanged(
   name: 'promote' | 'remove' | 'transfer',
   id: string,
@@ -128,7 +131,10 @@ function addMove(member: Command): void {
 
 type Client = Parameters<Parameters<typeof withClient>[1]>[0];
 
-/** `make` gets the members before the change, and returns why it had no effect, if it had none. */
+/**
+ * Runs a membership change and prints the resulting members. `make` receives the members before the change
+ * and performs it. If the change had no effect, `make` returns the reason.
+ */
 async function change(
   flags: ClientFlags,
   done: Readonly<Record<string, string>>,

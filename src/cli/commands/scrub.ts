@@ -1,5 +1,5 @@
-// `kvorum scrub`: has the nodes verify their data, one after the other. A node that finds corruption stops, so
-// the command takes care never to stop a second one.
+// `kvorum scrub`: makes the nodes verify their data, one node at a time. A node that finds corruption stops,
+// so the command ends at the first corrupt node rather than risk stopping a second one.
 
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type NodeReport } from '../../client/index.js';
@@ -28,7 +28,8 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
     (await readWholeStatus(client, flags.timeout)).nodes;
   const members = await readNodes();
   for (const { id } of nodesToScrub(members, flags.node)) {
-    // A scrub may take hours: the cluster must still be able to spare a node.
+    // Check the nodes again, because the previous scrub may have taken hours. The cluster must still tolerate
+    // the loss of this node.
     const current = nodesToScrub(await readNodes(), flags.node).find((node) => node.id === id);
     if (current === undefined) continue;
     const problem = await scrubOne(client, current, flags);
@@ -41,7 +42,10 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
   }
 }
 
-/** Throws when the node is unknown or down, or when all are wanted and the cluster cannot spare one. */
+/**
+ * Returns the node named `wanted`, or all nodes if none is named. Throws if a chosen node is unknown or
+ * unreachable. When all nodes are chosen, it also throws if one is still catching up.
+ */
 export function nodesToScrub(
   nodes: readonly NodeReport[],
   wanted: string | undefined,
@@ -70,7 +74,10 @@ export function nodesToScrub(
   );
 }
 
-/** Prints the result, and returns what is corrupt. */
+/**
+ * Scrubs one node and prints the result. Returns a description of the corruption, or `undefined` if the data
+ * is intact.
+ */
 async function scrubOne(
   client: KvorumClient,
   { id }: NodeReport,

@@ -78,7 +78,8 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     const members = [{ id: name, address }];
     const own = parseClusterConfig({ members }, '--address');
     if (fromFile === undefined) {
-      // The list below has one member, which would bootstrap a cluster by itself.
+      // The member list below contains only this node. Without stored membership or --join, the node would
+      // bootstrap a new cluster by itself.
       if (known === undefined && flags.join === undefined) throw noMemberError(name, address, dataDirectory);
       return parseClusterConfig({ members, memory: { budgetBytes: flags.memoryBudget } }, '--memory-budget');
     }
@@ -126,8 +127,8 @@ export async function followJoin(
   try {
     await withClient(clientOf(flags.join), show, { signal });
   } catch {
-    // The node does not depend on this. The `--join` address may be long gone, and the node's log reports any
-    // real problem.
+    // Ignore the error, because the node runs without this progress report. The `--join` address may no
+    // longer exist, and the node's log reports any real problem.
   }
 }
 

@@ -20,7 +20,10 @@ interface StartFlags extends StartConfigFlags {
   readonly health?: string;
   readonly insecure?: boolean;
   readonly logLevel: (typeof logLevels)[number];
-  /** Set by `kvorum chaos`: the directory where the node writes the notes used to inject disk faults. */
+  /**
+   * Set by `kvorum chaos`: the directory where the node records the synced offsets of its WAL, which disk
+   * faults use.
+   */
   readonly chaosFolder?: string;
 }
 

@@ -120,7 +120,10 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
   ];
 }
 
-/** The voters and the failures they tolerate; nothing when only nodes of older versions responded. */
+/**
+ * Formats the voters and the number of failures that they tolerate. Returns no lines if only nodes of older
+ * versions responded.
+ */
 function quorumLines(status: ClusterStatus): string[] {
   const { voters, learners = [], unavailable = [], notJoined = [], failuresTolerated } = status;
   if (voters === undefined) return [];

@@ -55,7 +55,8 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
   const watch = client.watch(options);
   await using supervisor = flags.exec === undefined ? undefined : new Supervisor();
   let endedBy: NodeJS.Signals | undefined;
-  // A repeated signal has no listener: it ends the process at once, and the watchdog kills the commands.
+  // Each listener runs once. A second signal of the same kind ends this process immediately, and the watchdog
+  // then kills the commands.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const) {
     process.once(signal, () => {
       endedBy = signal;

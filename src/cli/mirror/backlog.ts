@@ -1,6 +1,6 @@
-// Buffers source changes that are not yet written to the mirror's target. Consecutive revisions are merged
-// into one write with the last value of each key, so the mirror keeps up even when writes are slow. A
-// revision is never returned in part.
+// Buffers the source's changes that are not yet written to the mirror's target. Consecutive revisions are
+// merged into one step that holds the last value of each key, so the mirror keeps up even when writes are
+// slow. A step never contains only part of a revision.
 
 import type { WatchBatch, WriteStep } from '../../client/index.js';
 import { isMirrored } from './copy.js';
@@ -21,10 +21,13 @@ interface SourceRevision {
   bytes: number;
 }
 
-/** Limits of one step, unless a single revision is larger. */
+/**
+ * The limits on the writes and bytes of one step. A single revision that exceeds them becomes a step of its
+ * own.
+ */
 const writesMax = 1_000;
 const bytesMax = 262_144;
-/** Above this size, the mirror stops reading from the source (backpressure). */
+/** When the backlog holds more bytes than this, the mirror stops reading from the source (backpressure). */
 const waitingBytesMax = 4 * bytesMax;
 /** Estimated overhead per revision and per key, in addition to key and value bytes. */
 const overheadBytes = 100;
@@ -50,7 +53,10 @@ export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
 
 export class Backlog {
   private revisions: SourceRevision[] = [];
-  /** The number of complete revisions. One more may have arrived in part. */
+  /**
+   * The number of revisions that have arrived completely. `revisions` may end with one more that is still
+   * arriving.
+   */
   private completeCount = 0;
   private bytes = 0;
 

@@ -1,5 +1,6 @@
-// The mirror's initial copy: puts the keys that are missing or different in the target, and deletes its extra
-// keys. Both sides are merged in key order, so memory is bounded and the copy can resume after any key.
+// Computes the writes of the mirror's initial copy: puts for keys that are missing or different in the
+// target, and deletes for keys that only the target has. Source and target are read together in key order, so
+// memory is bounded and the copy can resume after any key.
 
 import type { Entry, WriteStep } from '../../client/index.js';
 import { recordKey } from './record.js';
@@ -10,13 +11,13 @@ export interface CopyStep {
   readonly through: Uint8Array;
 }
 
-/** Limits of one step, which its last value may exceed. */
+/** A step ends when it reaches one of these limits. Its last value may take it above `bytesMax`. */
 const writesMax = 500;
 const bytesMax = 524_288;
 /** Progress is saved after this many keys, even if there is nothing to write. */
 const keysMax = 10_000;
 
-/** `source` and `target` must be in key order. */
+/** Yields the steps that make the target match the source. `source` and `target` must be in key order. */
 export async function* copySteps(
   source: AsyncIterable<Entry> | Iterable<Entry>,
   target: AsyncIterable<Entry>,

@@ -1,5 +1,6 @@
-// Replicates changes after the mirror's initial copy. It keeps reading while one write at a time is in
-// flight. If the needed history has been compacted, it fails rather than skip changes.
+// Watches the source after the mirror's initial copy, and replicates each change to the target. One write is
+// in flight at a time, and reading continues meanwhile. If the source has compacted changes that are still
+// needed, the follower fails rather than skip them.
 
 import type { Kvorum, RangeSelection, Watch, WatchStatus } from '../../client/index.js';
 import { Backlog, type BacklogStep } from './backlog.js';
@@ -14,14 +15,17 @@ export interface FollowOptions {
   readonly until: number | undefined;
   readonly env: MirrorEnv;
   readonly signal: AbortSignal;
-  /** Advances the target to the step's revision. A step without writes updates only the record. */
+  /**
+   * Advances the target to the step's revision. A step without writes updates only the mirror record
+   * (record.ts).
+   */
   readonly write: (step: BacklogStep) => Promise<void>;
 }
 
 const pollMs = 200;
 /**
- * The record advances this often while idle, so that its revision stays within the source's history, which is
- * kept for at least a minute.
+ * While no mirrored key changes, the mirror record is advanced this often. This keeps the recorded revision
+ * within the source's history, which is kept for at least a minute.
  */
 const idleWriteMs = 10_000;
 
@@ -102,10 +106,10 @@ export class Follower {
     });
   }
 
-  /** Advances the record when no mirrored key changes. */
+  /** Advances the mirror record when the source's revision has grown but no mirrored key has changed. */
   private poll(): void {
-    // Use the previous poll's position: the watch already counts a batch that is being delivered but is not
-    // yet in the backlog.
+    // Use the position from the previous poll. The current position may include a batch that the watch is
+    // still delivering, and that is not yet in the backlog.
     const revision = this.previousPosition;
     const { revision: position = 0, sub } = this.watch.position ?? {};
     this.previousPosition = sub === undefined ? position : position - 1;

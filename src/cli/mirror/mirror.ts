@@ -1,6 +1,6 @@
-// Mirrors one cluster's keys to another: copies them at one revision, then replicates every later change.
-// Progress is stored in the target (record.ts), so the mirror resumes exactly where it stopped. If changes
-// may be missing, it fails with instructions.
+// Mirrors one cluster's keys to another: it copies the keys at one revision, then replicates every later
+// change. Progress is stored in the target (record.ts), so a restarted mirror resumes exactly where it
+// stopped. If the target may have missed changes, the mirror fails with an error that says what to do.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../../client/index.js';
 import { takeoverRevision } from '../../server/backup/takeover.js';
@@ -56,7 +56,7 @@ export interface MirrorProgress {
 }
 
 export class Mirror {
-  /** Set by a switch-over that could not raise the target's revision. */
+  /** The warning to show if the switch-over could not raise the target's revision. */
   warning: string | undefined;
   private readonly options: MirrorOptions;
   private readonly outages: Outages;
@@ -102,7 +102,10 @@ export class Mirror {
     if (switchOver) await this.switchOver();
   }
 
-  /** Raises first: once the record is gone, a repeated command cannot tell what is left to do. */
+  /**
+   * Makes the target independent. The revision is raised before the mirror record is deleted, because without
+   * the record a repeated command could not know that the raise is still needed.
+   */
   private async switchOver(): Promise<void> {
     const { target, signal } = this.options;
     const revision = takeoverRevision((this.record as MirrorRecord).revision);
@@ -166,7 +169,10 @@ export class Mirror {
     }
   }
 
-  /** Clients may have moved to the target while no mirror ran. Their writes were acknowledged. */
+  /**
+   * Throws `CONFLICT` if a client has written a mirrored key in the target since the mirror stopped. Clients
+   * may have switched to the target meanwhile, and resuming could overwrite their acknowledged writes.
+   */
   private async expectNoOtherWrites(): Promise<void> {
     const { target, range, signal } = this.options;
     const { revision: recordRevision, readRevision: revision } = this.target;
@@ -211,8 +217,9 @@ export class Mirror {
   }
 
   /**
-   * In one transaction if it fits. Otherwise in pieces, and the record stays at the previous revision until the
-   * last one: a mirror that is restarted in between writes the whole revision again.
+   * Writes a step to the target, in one transaction if it fits and otherwise in pieces. The mirror record
+   * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
+   * whole revision again.
    */
   private async writeStep({ writes, revision }: BacklogStep): Promise<void> {
     const before = this.record as MirrorRecord;
@@ -224,7 +231,8 @@ export class Mirror {
       if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
       const pieces = piecesOf(writes);
       for (const [at, piece] of pieces.entries()) {
-        // Each piece has a record of its own, by which a retry recognises that it was written.
+        // Each piece stores a distinct mirror record, so that a retry can recognize that this piece was
+        // already written.
         const between = { ...before, partial: revision, writer: `${before.writer}/${at}` };
         await this.commit(piece, at === pieces.length - 1 ? after : between);
       }

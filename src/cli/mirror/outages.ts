@@ -68,7 +68,8 @@ export async function* entriesOf(
       }
       return;
     } catch (error) {
-      // A read without a fixed revision can continue at the current one.
+      // If the caller did not fix a revision, a read whose revision was compacted can continue at the current
+      // revision.
       const isLate = KvorumError.is(error, 'COMPACTED') && range.revision === undefined;
       if (!isLate) await outages.waitOrThrow(side, error);
     }

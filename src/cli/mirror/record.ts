@@ -1,11 +1,12 @@
-// The mirror record in the target, which identifies the source and stores the progress. Every step writes it
-// in the same transaction as the data, so its history maps each target revision to a source revision.
+// Defines the mirror record, a key in the target that identifies the source and stores the mirror's progress.
+// The record is written in the same transaction as the mirrored keys, so its history maps each target
+// revision to a source revision.
 
 import { KvorumError, type RangeSelection } from '../../client/index.js';
 import { decodeText } from '../terminal/escapes.js';
 import { bytesToJson } from '../terminal/output.js';
 
-/** An ordinary key, which is never mirrored. */
+/** The key of the mirror record. It is an ordinary key, but it is never mirrored. */
 export const recordKey = 'kvorum/mirror';
 
 /** The mirrored range as stored in the record. `{}` means all keys. */
@@ -23,9 +24,12 @@ export interface MirrorRecord {
   readonly through: Uint8Array | undefined;
   /** A random ID per process, so that two mirrors never write identical records. */
   readonly writer: string;
-  /** The target also holds a part of this later revision, which is too large for one transaction. */
+  /**
+   * If set, the target also holds part of this later source revision, which was too large for one
+   * transaction.
+   */
   readonly partial?: number | undefined;
-  /** Once released: the revision that the target is raised to. */
+  /** In the `released` phase, the revision to which the target must be raised. */
   readonly raiseTo?: number | undefined;
 }
 

@@ -1,5 +1,6 @@
-// Ends a mirror without its source, which is lost. The record stays in the target, marked as released, so that a
-// mirror that comes back with the source cannot write to the target again.
+// Ends mirroring when the source cluster is lost (`--switch-over --source-lost`). The mirror record stays in
+// the target, marked as released. If the source and its mirror process come back later, that mark stops them
+// from writing to the target.
 
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { takeoverRevision } from '../../server/backup/takeover.js';
@@ -11,10 +12,16 @@ export interface TakeOver {
   readonly warnings: readonly string[];
 }
 
-/** A mirror that still runs may change the record between the read and the write. */
+/**
+ * The maximum number of attempts to mark the record as released. An attempt fails if a running mirror changes
+ * the record between the read and the write.
+ */
 const attemptsMax = 100;
 
-/** Safe to repeat. Throws `CONFLICT` if the target is not a mirror or its first copy is incomplete. */
+/**
+ * Marks the target as released and raises its revision. The call is safe to repeat. Throws `CONFLICT` if the
+ * target is not a mirror or its initial copy is incomplete.
+ */
 export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeOver> {
   const record = await release(target, signal);
   const warnings: string[] = [];

@@ -1,6 +1,6 @@
-// Writes to a mirror's target. Each step is one transaction, conditional on the record being the one that
-// this process last read or wrote. A retried step is therefore applied once, and of two concurrent mirrors
-// the one that loses the race stops.
+// Writes to a mirror's target. Each step is one transaction, which succeeds only if the mirror record is
+// unchanged since this process last read or wrote it. A retried step is therefore applied once, and if two
+// mirrors run concurrently, the one that loses the race stops.
 
 import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../../client/index.js';
 import type { Outages } from './outages.js';

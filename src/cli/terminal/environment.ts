@@ -1,9 +1,13 @@
-// How commands read their environment variables: an empty one is unset, and a boolean one is parsed.
+// Reads the CLI's environment variables. An empty variable counts as unset, and the value of a boolean
+// variable is parsed.
 
 import type { Command } from 'commander';
 import { UsageError } from './exit-codes.js';
 
-/** `watch --exec` passes data in these, so an empty value is meaningful to the commands it runs. */
+/**
+ * `watch --exec` passes values to its command in these variables, so an empty value is meaningful and must be
+ * kept.
+ */
 const dataVariables = new Set(['KVORUM_VALUE', 'KVORUM_PREVIOUS']);
 
 const trueWords = ['true', '1', 'yes', 'on'];
@@ -22,7 +26,10 @@ export function normalizeEnvironment(environment: NodeJS.ProcessEnv): void {
   }
 }
 
-/** Commander turns a flag on whenever its variable exists, even if the value is `false`. */
+/**
+ * Makes boolean flags honor the value of their environment variable. By itself, Commander turns a flag on
+ * whenever the variable exists, even if its value is `false`.
+ */
 export function parseBooleanVariables(command: Command): void {
   for (const option of command.options) {
     const { envVar } = option;

@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { paint, printMessage } from './output.js';
 
 /**
- * Call before writing to `directory`. An empty directory is ignored as a whole. In any other, which may be
- * the root of a project, only `patterns` are. An existing `.gitignore` is the user's and is not changed.
- * Never throws: it warns instead.
+ * Writes a `.gitignore` into `directory`. Call it before writing any other file there. If the directory is
+ * empty, everything in it is ignored. Otherwise only `patterns` are ignored, because the directory may be the
+ * root of a project. An existing `.gitignore` belongs to the user and is not changed. A failure prints a
+ * warning instead of throwing.
  */
 export function ignoreInGit(directory: string, patterns: readonly string[]): void {
   const path = join(directory, '.gitignore');
@@ -25,7 +26,7 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
     const missing = lines.includes('*') ? [] : patterns.filter((pattern) => !lines.includes(pattern));
     if (missing.length > 0) warn(`${path} may let Git add keys or data: add ${missing.join(' ')} to it`);
   } catch (error) {
-    // Another process has just written it.
+    // Another process has just created the `.gitignore`.
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return;
     warn(`cannot write ${path}, so Git may add keys or data: ${(error as Error).message}`);
   }

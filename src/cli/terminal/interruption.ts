@@ -47,8 +47,8 @@ export class Interruption {
   }
 
   /**
-   * Applies a forwarded SIGTERM to this process too, because its sender does not want another command to
-   * start.
+   * If a SIGTERM was forwarded to the child command, applies it to this process too. The sender of that
+   * signal does not want another command to start.
    */
   applyForwardedTermination(): void {
     if (this.#hasForwardedTermination) this.#onSignal('SIGTERM');

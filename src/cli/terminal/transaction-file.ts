@@ -30,7 +30,8 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
   };
-  // The parser only warns of a tag that it does not know, and drops it from the value.
+  // Treat warnings as errors: for an unknown tag, the parser only warns and then drops the tag from the
+  // value.
   const [problem] = [...document.errors, ...document.warnings.filter(({ code }) => code !== 'BAD_DIRECTIVE')];
   if (problem !== undefined) {
     const advice = misreadTextCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
@@ -46,7 +47,7 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   try {
     given = document.toJS() as Transaction;
   } catch (error) {
-    // Aliases that expand beyond the parser's limit.
+    // This happens when aliases expand beyond the parser's limit.
     return reject(0, (error as Error).message);
   }
   const error = errorOf(given);
@@ -57,7 +58,7 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
 
 function textOf(bytes: Uint8Array, name: string): string {
   try {
-    // YAML takes a lone carriage return for a line break; the parser does not.
+    // YAML defines a lone carriage return as a line break, but the parser does not treat it as one.
     return decodeFileText(bytes).replace(/\r(?!\n)/g, '\n');
   } catch (error) {
     throw new UsageError(`${name} ${(error as Error).message}`);

@@ -1,5 +1,6 @@
-// Guards the text in a transaction file against YAML syntax. Unquoted text that YAML would shorten is refused,
-// and a key or value that YAML would read as a number or a boolean is kept as it is written.
+// Prevents YAML syntax from silently changing the keys and values in a transaction file. Unquoted text that
+// YAML would shorten is rejected. A key or value that YAML would read as a number or a boolean is kept
+// exactly as written.
 
 import {
   isAlias,
@@ -33,13 +34,19 @@ const keyFields = new Set([
   'end',
 ]);
 const relations = new Set(['=', '!=', '<', '>']);
-/** Matches the likely text in `issue #42` and `color #ff0000`. Comments rarely start that way. */
+/**
+ * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
+ * YAML comments rarely start that way.
+ */
 const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
 
-/** Refuses tags, anchors and aliases that are more likely the first word of a text, such as `!urgent`. */
+/**
+ * Rejects YAML tags, anchors and aliases that were probably meant as the first word of a value, such as
+ * `!urgent`.
+ */
 export function checkSyntax(document: Document, reject: Reject): void {
   const unusedAnchors = new Set<Node>();
   visit(document, {
@@ -101,7 +108,10 @@ function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
   return !(isMap(step) && (step.has('min') || step.has('max')));
 }
 
-/** A delete takes a range, and the value of a compare takes a relation. */
+/**
+ * Whether the field may hold a YAML collection instead of text: `delete` accepts a range, and the `value` of
+ * a compare accepts a relation such as `<`.
+ */
 function mayBeCollection(name: string, ancestors: readonly unknown[]): boolean {
   return name === 'delete' || (name === 'value' && parentField(ancestors) === 'compare');
 }

@@ -13,7 +13,7 @@ export interface Finding {
   readonly operations: readonly HistoryOperation[];
 }
 
-/** Later findings are usually consequences of the first ones. */
+/** The maximum number of findings kept. Later findings are usually consequences of the first ones. */
 const findingsMax = 50;
 
 export class Findings {

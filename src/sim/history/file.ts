@@ -377,7 +377,7 @@ function checkOverlaps(operations: readonly HistoryOperation[], lines: readonly 
   }
 }
 
-/** By call, then by return, an open operation last. */
+/** Orders operations by call time, then by return time. An operation that never returned sorts last. */
 export function compareTimes(a: HistoryOperation | undefined, b: HistoryOperation | undefined): number {
   return (a?.call ?? 0) - (b?.call ?? 0) || (a?.ret ?? Infinity) - (b?.ret ?? Infinity) || 0;
 }

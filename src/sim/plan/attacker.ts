@@ -7,7 +7,7 @@ import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 
 const share = 0.04;
-/** A name that no member has. */
+/** A node name that belongs to no member. */
 const noMember = 'n99';
 /** The attacker usually starts after the bootstrap, and in some runs during it. */
 const bootstrappedMs = 2_500;

@@ -1,8 +1,9 @@
 // Generates a run's faults. Most seeds pick two to five fault families, each with its own intensity; some
 // pick none, one or all (swarm testing: omitting families finds more bugs than always using all).
 //
-// Faults end with the safety phase, except on nodes outside the core. Any number of nodes may be down at
-// once, because no data may be lost even without a majority.
+// Faults end with the safety phase, except on nodes outside the core (the majority that is healed; see
+// healed-quorum.ts). Any number of nodes may be down at once, because no data may be lost even without a
+// majority.
 
 import type { Prng } from '../../base/prng.js';
 import { enabledCorruptionKinds, pickVictims } from './corruption-limits.js';
@@ -249,7 +250,8 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
 function pickFamilies(random: Prng): string[] {
   const sample = random.fraction();
   const remaining = [...familyNames];
-  // No family tests the healthy cluster; all families test interactions between many faults.
+  // A run without any family tests the healthy cluster. A run with all families tests interactions between
+  // many faults.
   const count =
     sample < 0.04 ? 0 : sample < 0.15 ? 1 : sample < 0.22 ? remaining.length : random.integer(2, 5);
   const drawn: string[] = [];

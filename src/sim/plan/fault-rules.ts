@@ -122,7 +122,8 @@ export const faultRules = {
   reset: { words: 'connections are reset', fields: { atMs: time, ways }, ...short, lengths: [] },
   wrongTerm: {
     words: 'a bit flips in the term of a message',
-    // At least `termJumpMax`, and still a safe integer.
+    // Flipping one of these bits changes the term by at least `termJumpMax`, and the result is still a safe
+    // integer.
     fields: { atMs: time, ways, bit: integerFrom(20, 52) },
     ...short,
     lengths: [],

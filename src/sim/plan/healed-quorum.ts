@@ -36,7 +36,8 @@ export function forceLeaderBeforeHealing(
 /** Returns `undefined` if every node heals. */
 export function planCore(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
   const gone = wipedBy(faults);
-  // A member that repairs itself needs a response from every other member.
+  // In a run with corruption, only wiped nodes are left out of the core, because a member that repairs itself
+  // needs a response from every other member.
   const left = new Set<number>(gone);
   const majority = Math.floor(nodes / 2) + 1;
   const mayLose = corruptedBy(faults).length === 0 && nodes > majority && random.chance(0.5);

@@ -38,7 +38,8 @@ export function pickTiming(random: Prng, isQuick: boolean): Partial<Timing> {
 }
 
 /**
- * In half of the runs a process starts a pre-vote early after its start, by the same ratio as in production.
+ * In half of the runs, shortens the first election timeout after a process starts. Its ratio to the normal
+ * election timeout is the same as in production.
  */
 export function withEarlyElections(random: Prng, plan: Plan): Plan {
   if (random.chance(0.5)) return plan;

@@ -100,13 +100,13 @@ function pickHotspots(random: Prng, faults: readonly Fault[], safetyMs: number):
 
 /** The share of the plans that has transactions on lists, sets and counters. */
 const transactionsShare = 0.4;
-/** Bounded because every read returns a whole list, and lists only grow. */
+/** The number of transactions is limited because every read returns a whole list, and lists only grow. */
 const transactionsMax = 150;
 
 interface Topic {
   readonly keys: readonly string[];
   readonly write: StepKind;
-  /** Per transaction. On lists and counters each step uses a different key. */
+  /** The maximum number of steps per transaction. On lists and counters each step uses a different key. */
   readonly stepsMax: number;
 }
 

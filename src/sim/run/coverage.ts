@@ -20,8 +20,8 @@ interface CoveragePointSpec {
   /** A description for readers who know Raft's basic terms. */
   readonly words: string;
   /**
-   * The minimum share of seeds that must reach it. One below 1% needs a comment with the reason. If absent,
-   * it is only counted.
+   * The minimum share of seeds that must reach this point. A minimum below 1% needs a comment with the
+   * reason. A point without a minimum is only counted.
    */
   readonly floor?: number;
 }

@@ -1,5 +1,5 @@
-// Injects a plan's faults at their scheduled times. At the end of the safety phase it heals the core, and
-// gives the other nodes their permanent faults.
+// Injects a plan's faults at their scheduled times. At the end of the safety phase it heals the core (the
+// majority that must converge), and gives the other nodes their permanent faults.
 
 import { assertNever } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -95,7 +95,8 @@ export class FaultDriver {
     const ordinary = plan.conditions;
     const leader = (): Machine | undefined => this.leader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
-    // The hijacker listens from the start, because a client sends its session id only until it has a slot.
+    // The hijacker listens from the start, because a client sends its session id only until it has been
+    // assigned a session slot.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
     for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
     this.at(plan.safetyMs, () => this.heal());

@@ -232,7 +232,8 @@ class Shrinker {
   private simplify(): void {
     this.phase = 'values';
     for (const step of simplifications) {
-      // A rejected candidate stays in the list, while an accepted one disappears from it.
+      // `rejected` is the index of the next candidate to try. A rejected candidate stays in the regenerated
+      // list, while an accepted one disappears from it.
       let rejected = 0;
       while (!this.isOver) {
         const candidate = step(this.best)[rejected];

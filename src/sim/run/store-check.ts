@@ -1,5 +1,5 @@
-// Compares the stores at the end of a run. The core's histories must be equal, and every other node's must be
-// a prefix of them.
+// Compares the nodes' stores at the end of a run. The healed nodes (the core) must have equal histories, and
+// the history of every other node must be a prefix of theirs.
 //
 // A value corrupted by an injected fault is compared as originally written, because it may be overwritten
 // before any read detects the corruption. Records removed by compaction are added back, because clients have

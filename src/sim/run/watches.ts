@@ -67,9 +67,9 @@ export class Watches {
   }
 
   /**
-   * Whether a late watch is still making progress. A one-byte window, which only plans use, passes one
-   * payload per round trip. On a slow network its backlog may outlast the run, so it counts as stuck only
-   * when nothing more arrives.
+   * Whether a late watch is still making progress. A one-byte flow-control window, which only simulated
+   * watchers use, passes one payload per round trip. On a slow network the backlog of such a watch may
+   * outlast the run, so the watch counts as stuck only when nothing more arrives.
    */
   private isProgressing({ hasMinimalWindow: hasLeastWindow, advancedUs }: Watcher): boolean {
     return hasLeastWindow && this.world.scheduler.nowUs <= advancedUs + graceUs;

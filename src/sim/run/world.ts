@@ -199,7 +199,7 @@ export class World {
       this.watchSteps(machine.nodeId, node.raft);
       const change = this.checkers.observe(
         machine.nodeId,
-        // An install starts another replica within a process.
+        // Installing a snapshot starts a new replica in the same process, so the fraction counts replicas.
         machine.incarnation + node.generation / 1_000,
         node.raft,
         node.stateMachine,

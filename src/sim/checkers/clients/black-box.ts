@@ -10,7 +10,7 @@ import { checkLinearizability } from './linearizability.js';
 import type { VersionFact } from './timeline.js';
 import type { Violations } from '../violations.js';
 
-/** Runs are small, so exceeding this suggests a bug in the checker. */
+/** The step limit of the search. Simulated runs are small, so exceeding it suggests a bug in the checker. */
 const stepsMax = 50_000_000;
 const nsPerUs = 1_000;
 
@@ -46,7 +46,7 @@ function asHistory(
       case 'range':
         return rangeOf(operation, call, keys);
       case 'transaction':
-        // Its keys are written only by transactions, which have their own checkers.
+        // The keys of these transactions are written by no other operation, and have their own checkers.
         return [];
       default:
         return assertNever(call);

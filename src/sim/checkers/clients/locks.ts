@@ -1,5 +1,5 @@
-// The two safety rules of a lock, shared by the simulator and by chaos runs: mutual exclusion and fencing.
-// The simulator supplies exact facts from the store's history, and a chaos run what its clients observed.
+// Checks the two safety rules of a lock: mutual exclusion and fencing. The simulator calls these checks with
+// exact facts from the store's history, and a chaos run calls them with what its clients observed.
 
 /** One acquisition of a lock. Both times are on the same clock. */
 export interface Tenure {
@@ -25,9 +25,9 @@ export interface FencedWrite {
 }
 
 /**
- * Fencing: returns the writes that were applied while their token did not hold the lock, in revision order.
- * `holderAt` gives the token that held the lock at a revision. Without it, the holder is taken to be the highest
- * token that has written so far, since tokens only increase.
+ * Checks fencing. Returns, in revision order, the writes that were applied while their token was not the lock
+ * holder's token. `holderAt` gives the holder's token at a revision. Without `holderAt`, the highest token
+ * that has written so far counts as the holder's, since tokens only increase.
  */
 export function findStaleWrites<T extends FencedWrite>(
   writes: readonly T[],

@@ -1,15 +1,15 @@
-// Supports the linearizability check of multi-key deletes. Each key may be linearizable alone although no
-// single instant fits the delete in all of them, which means that a client saw a partial delete.
+// Supports the linearizability check of multi-key deletes. Each key may be linearizable on its own even
+// though no single instant for the delete fits all the keys. In that case a client saw a partial delete.
 //
-// Fixing the delete's instant makes the keys independent again. Only return times are tried: operations
-// concurrent with any other instant are also concurrent with the next return. Each delete is checked
-// separately.
+// Once the delete is fixed at one instant, the keys can be checked independently again. Only return times are
+// tried as instants, because operations that are concurrent with any other instant are also concurrent with
+// the next return. Each delete is checked separately.
 
 import type { HistoryOperation } from '../../history/file.js';
 
 type ByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
 
-/** When a delete took effect. A delete with an unknown outcome may never have. */
+/** The time at which a delete took effect. A delete with an unknown outcome may never have taken effect. */
 type Instant = number | 'never';
 
 /** One key's operations, with the delete fixed at one instant. */

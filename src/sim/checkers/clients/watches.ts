@@ -67,7 +67,10 @@ class WatchChecker {
     }
   }
 
-  /** `read` is the index that the previous process had read up to. */
+  /**
+   * Starts checking a new watcher process. `read` is the index in `own` up to which the previous process had
+   * read.
+   */
   private begin({ place }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
     this.set = undefined;
     this.next = place === undefined ? undefined : this.indexAfter(place);
@@ -78,7 +81,10 @@ class WatchChecker {
     );
   }
 
-  /** Checks one process's notes. `reads` receives the read position, which may be behind what has arrived. */
+  /**
+   * Checks everything that one watcher process recorded. `reads` is called with the position up to which the
+   * process has read, which may lag behind the events that have arrived.
+   */
   private takeAll(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
     let batches = 0;
     reads(this.next);
@@ -95,7 +101,8 @@ class WatchChecker {
   private take(note: WatchNote, session: WatchSession): Problem | undefined {
     switch (note.kind) {
       case 'began':
-        // For other watches this note only repeats the requested start.
+        // Only a watch from `now` learns its start from this record. For other watches the record repeats the
+        // requested start.
         return this.next === undefined && this.watch.from === 'now'
           ? this.startAt(note.revision, session)
           : undefined;

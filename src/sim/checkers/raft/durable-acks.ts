@@ -86,8 +86,8 @@ export class DurableAckChecker implements RaftChecker {
       this.setAcknowledged(commitments, now.truncatedFrom - 1, now);
     } else if (isRebuilt(now, earlier)) {
       this.checkRebuild(now, commitments);
-      // No peer knows a term above the node's starting term, so votes in higher terms never counted. Earlier
-      // votes are kept: a second vote in the same term would still be a violation.
+      // Forget votes in terms above the node's starting term: no peer knows such a term, so those votes never
+      // counted. Earlier votes are kept, because a second vote in the same term would still be a violation.
       for (const term of commitments.votes.keys()) if (term > now.currentTerm) commitments.votes.delete(term);
       // The node starts with a vote for itself, so it cannot vote again in that term.
       if (now.votedFor !== undefined) commitments.votes.set(now.currentTerm, now.votedFor);

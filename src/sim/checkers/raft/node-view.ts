@@ -6,7 +6,7 @@ import { Hash64 } from '../../../base/hash.js';
 import type { NodeId } from '../../../base/env.js';
 import type { Configuration, LogEntry, LogIndex, Term } from '../../../raft/types.js';
 
-/** The getters of the production core. */
+/** The read-only part of the production Raft core that the checkers use. */
 export interface RaftView {
   readonly role: string;
   readonly currentTerm: Term;
@@ -40,7 +40,7 @@ export interface PeerView {
   readonly inFlightBytes: number;
 }
 
-/** The getters of the production state machine. */
+/** The read-only part of the production state machine that the checkers use. */
 export interface StateMachineView {
   readonly appliedIndex: LogIndex;
   /** The last index whose effects are durable in the store. */
@@ -55,7 +55,7 @@ export interface StateMachineView {
   stateHashAt(index: LogIndex): string | undefined;
 }
 
-/** A node as it was seen after one event, with what changed in its log since it was seen before. */
+/** A node's state after one event, with the changes to its log since the previous observation. */
 export interface Observation {
   readonly nodeId: NodeId;
   /**

@@ -216,7 +216,10 @@ class Search {
     return this.needed[writes] !== 0 || this.neededByOptional[writes] !== 0;
   }
 
-  /** `own` is 1 for a listed operation, which is itself counted in `needed`. */
+  /**
+   * Whether an operation that requires `needs` and writes `writes` may be linearized next. `own` is 1 for an
+   * operation in the linked list, because such an operation is itself counted in `needed`.
+   */
   private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
     if (needs !== nothing && needs !== this.value) return false;
     if (writes === nothing) return false;

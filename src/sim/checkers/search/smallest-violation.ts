@@ -89,8 +89,8 @@ class Reduction {
   }
 
   /**
-   * Drops reads that no write in the subset precedes. Keeping one would require every earlier write of its
-   * value.
+   * Drops each read that has no preceding write in the subset. Keeping such a read would require keeping
+   * every earlier write of its value.
    */
   private withoutOldNeeds(part: readonly Side[]): Side[] {
     const covers = new DefiniteWrites(this.operations, part);

@@ -88,8 +88,8 @@ class UsedCounts {
   }
 
   /**
-   * Compares the vector at `start` with `used`: no count is higher, some are higher and none lower, or
-   * neither.
+   * Compares the stored vector at `start` with `used`. Returns `no more` if no stored count is higher, `more`
+   * if some are higher and none is lower, and `neither` if some are higher and some are lower.
    */
   private compare(start: number, used: readonly number[]): 'no more' | 'more' | 'neither' {
     let hasMore = false;

@@ -12,7 +12,7 @@ import { forge, reflect, type ForgedIdentity, type Forgery } from './forgeries.j
 /** The attacker's host name, which no machine or client uses. */
 export const attackerName = 'stranger';
 const ownAddress = `${attackerName}.sim:1`;
-/** Machines count from 1, clients from 100. */
+/** The attacker's process ordinal. No other process has it: machines count from 1, and clients from 100. */
 const ordinal = 99;
 /** How long the attacker keeps a link open. */
 const lingerMs = 700;

@@ -35,7 +35,10 @@ export interface ForgedIdentity {
   readonly to: string;
   /** The forged term, which is higher than any member's. */
   readonly term: number;
-  /** Selects the first frame, because a node ignores everything after a rejected frame. */
+  /**
+   * Selects which forged frame is sent first. This must vary, because a node ignores everything after a
+   * rejected frame.
+   */
   readonly turn: number;
 }
 

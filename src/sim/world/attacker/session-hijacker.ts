@@ -16,7 +16,7 @@ import type { VirtualProcess } from '../machine/process.js';
 
 /** The hijacker's host and user name, which no machine or client uses. */
 const hijackerName = 'thief';
-/** Machines count from 1, clients from 100. */
+/** The hijacker's process ordinal. No other process has it: machines count from 1, and clients from 100. */
 const ordinal = 98;
 /** How long it waits for responses. */
 const lingerMs = 2_000;

@@ -86,7 +86,7 @@ export class VirtualDirectories {
     this.root = root;
   }
 
-  /** A copy of what programs see now, all of it durable. */
+  /** Returns a copy of the current directory tree, in which everything is durable. */
   copy(): VirtualDirectories {
     const copy = new VirtualDirectories(this.sectors, this.root.copy());
     copy.nextOrdinal = this.nextOrdinal;

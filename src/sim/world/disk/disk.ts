@@ -100,7 +100,10 @@ export class VirtualDisk {
     this.directories = this.newDirectories();
   }
 
-  /** A copy of everything as programs see it now, all of it durable. */
+  /**
+   * Returns a copy of the disk's current contents, including the page cache. Everything in the copy is
+   * durable.
+   */
   copy(): VirtualDirectories {
     return this.directories.copy();
   }

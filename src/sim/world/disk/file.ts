@@ -38,7 +38,7 @@ export class VirtualFile {
   private current = Buffer.alloc(0);
   /** The durable contents. Only the first `durableSize` bytes are valid. */
   private durable = Buffer.alloc(0);
-  /** Bytes. */
+  /** The current file size in bytes. */
   size = 0;
   private durableSize = 0;
   /** Writes in `current` that no sync has made durable, oldest first. */
@@ -177,7 +177,10 @@ export class VirtualFile {
     }
   }
 
-  /** A copy of what programs read now, all of it durable. */
+  /**
+   * Returns a copy of the file's current contents, including the page cache. Everything in the copy is
+   * durable.
+   */
   copy(): VirtualFile {
     const copy = new VirtualFile(this.ordinal, this.sectors);
     copy.write(0, this.current.subarray(0, this.size));

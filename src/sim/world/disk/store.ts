@@ -170,7 +170,10 @@ export class VirtualStore {
     return this.keys.map((key) => ({ key, value: this.values.get(key) as Uint8Array }));
   }
 
-  /** `read` runs once the snapshots are open, and returns what responds to the caller. */
+  /**
+   * Simulates a read that holds a snapshot of each database in `used`. `read` runs once the snapshots are
+   * open, and returns a function that delivers the result after the read latency.
+   */
   private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
     passGates(used, 'read', (release) => {
       for (const { rule } of used) rule.snapshotOpened();
@@ -298,7 +301,10 @@ function isOfHistory(key: ByteString): boolean {
   return key.startsWith(historyPrefix);
 }
 
-/** Calls `start` once all the gates have admitted it. Every caller lists main first, so none can deadlock. */
+/**
+ * Calls `start` once the gate of every database in `used` has admitted the access. Every caller lists the
+ * main database first, so callers cannot deadlock.
+ */
 function passGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: Admitted): void {
   const [first, ...others] = used;
   if (first === undefined) return start(() => undefined);

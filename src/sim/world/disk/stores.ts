@@ -73,7 +73,7 @@ export class VirtualStores {
     };
   }
 
-  /** Ascending. */
+  /** The names of all stores, ascending. */
   names(): string[] {
     return [...this.stores.keys()].sort();
   }

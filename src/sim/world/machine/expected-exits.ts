@@ -1,5 +1,5 @@
-// The expected reasons for a node to exit by itself: an injected disk fault, no longer being part of the
-// cluster, or software that is too old. Any other exit is a bug.
+// Classifies the exits of a simulated node. A node may exit by itself because of an injected disk fault,
+// because it is no longer part of the cluster, or because its software is too old. Any other exit is a bug.
 
 import { KvorumError, type ErrorCode } from '../../../base/errors.js';
 import type { Diverged } from '../../../server/replica/divergence.js';
@@ -14,19 +14,22 @@ export type ExitReason =
 
 /** The injected faults that have affected the node. */
 export interface ExitContext {
-  /** The cluster has data in a format that its software cannot read. */
+  /** The cluster has data in a format that the node's software cannot read. */
   readonly isTooOld: boolean;
   readonly isWiped: boolean;
   readonly isRemoved: boolean;
-  /** A record in its store was corrupted. */
+  /** A record in the node's store was corrupted. */
   readonly isRotten: boolean;
-  /** Its data may conflict with its peers' data. */
+  /** The node's data may conflict with its peers' data. */
   readonly mayDiverge: boolean;
-  /** It was asked to shut down gracefully. */
+  /** The node was asked to shut down gracefully. */
   readonly isStopping: boolean;
 }
 
-/** By error code. An exit with any other code is unexpected. */
+/**
+ * Maps each error code to a function that decides whether the exit was expected. An exit with any other code
+ * is unexpected.
+ */
 const exitReasons: {
   readonly [Code in ErrorCode]?: (context: ExitContext, error: KvorumError) => ExitReason | undefined;
 } = {
@@ -39,7 +42,7 @@ const exitReasons: {
   CORRUPT: ({ isRotten }) => (isRotten ? 'by what it read' : undefined),
   DIVERGED: ({ mayDiverge }, { details }) =>
     mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined,
-  // Injected faults cause only these two. Any other disk error means that the node misused the disk.
+  // Injected faults cause only EIO and ENOSPC. Any other disk error means that the node misused the disk.
   DISK: (_about, { details: { errno } }) =>
     errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined,
   // A node may report this if it shuts down while its log waits for space. Those entries were never

@@ -79,7 +79,10 @@ const phaseBegins: Readonly<Record<CrashPhase, NodeEventKind>> = {
 
 /** The delay before a node that exited by itself is restarted. */
 const operatorDelayMs = 700;
-/** How often a removed node is restarted, as by an operator unaware of the removal. */
+/**
+ * The maximum number of times that a removed node is restarted. This models an operator who is unaware of the
+ * removal.
+ */
 const removedRestartsMax = 2;
 
 /** A process's identity, and the members that it knows before reading its disk. */
@@ -104,7 +107,7 @@ export class Machine {
   private readonly context: MachineContext;
   private readonly plan: MachinePlan;
   private readonly config: NodeConfig;
-  /** Newest first. */
+  /** The machine's addresses, newest first. */
   private readonly addresses: string[];
   private wallOffsetMs: number;
   private software: Software;
@@ -122,12 +125,13 @@ export class Machine {
   /** Whether its disk was corrupted or rolled back. */
   private wasCorrupted = false;
   /**
-   * Whether it has yet to recover acknowledged entries after corruption, even if it has not detected that.
+   * Whether the node has yet to recover acknowledged entries that corruption destroyed, even if it has not
+   * detected the corruption.
    */
   lacksAcknowledged = false;
   /** Whether its data may conflict with its peers' data or with its own acknowledgements. */
   private mayDiverge = false;
-  /** It lost its disk, and with it its identity. */
+  /** Whether the node lost its disk, and therefore its identity. */
   isWiped = false;
   /** The corrupted records in its store, with their original values. Corruption is detected on read. */
   readonly rotten: CorruptedRecord[] = [];

@@ -7,8 +7,8 @@ import { Prng } from '../../../base/prng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 
 /**
- * What a resumed process sees first. libuv runs expired timers before it reads sockets, unless stopped
- * between.
+ * Whether a resumed process handles timers or messages first. libuv runs expired timers before it reads
+ * sockets, unless the process was stopped between those two phases.
  */
 export type ResumeOrder = 'timersFirst' | 'messagesFirst';
 
@@ -79,7 +79,8 @@ export class VirtualProcess {
         if (handle !== undefined) (handle as ScheduledEvent).cancelled = true;
       },
       defer: soon,
-      // A real tick ends before any other event. Allowing events in between only makes the test stricter.
+      // In Node, the end of a tick comes before any other event. The simulator allows other events in
+      // between, which only makes the test stricter.
       atTickEnd: soon,
     };
   }
