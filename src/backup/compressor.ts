@@ -1,16 +1,19 @@
-// Compresses the frames of a backup. It runs in the process that writes the file, on the thread pool, so the
-// node that reads the store spends no CPU on it.
+// Compresses the frames of a backup. Compression runs on the thread pool of the process that writes the file,
+// so the node that reads the store spends no CPU time on compression.
 
 import { deflateRaw } from 'node:zlib';
 import { FrameWriter, type Frame } from './frames.js';
 
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
 const bodyBytesMin = 256;
-/** After this many incompressible frames in a row, only one frame in this many is tried. */
+/**
+ * Once this many consecutive frames were incompressible, compression is tried on only one frame out of this
+ * many.
+ */
 const incompressibleMax = 16;
 /**
- * Frames being deflated while the next is read. With that one they use three of the four pool threads,
- * leaving one for writes.
+ * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
+ * use three of the four pool threads, which leaves one for writes.
  */
 const aheadMax = 2;
 
@@ -53,8 +56,8 @@ export class BackupCompressor {
 }
 
 function deflated(body: Uint8Array): Promise<Uint8Array> {
-  // The fastest level: twice the CPU time would save only a tenth. Each chunk costs a round trip to the
-  // thread pool.
+  // Use the fastest level, because twice the CPU time would save only a tenth of the size. Use one large
+  // chunk, because each chunk costs a round trip to the thread pool.
   const options = { level: 1, chunkSize: body.length };
   return new Promise((resolve, reject) => {
     deflateRaw(body, options, (error, compressed) => (error === null ? resolve(compressed) : reject(error)));

@@ -25,7 +25,9 @@ const frameHeadBytes = 16;
 
 /** The body size that a writer aims for. */
 export const bodyBytesTarget = 262_144;
-/** Fits the largest version plus the rest of the chunk that it ends. */
+/**
+ * The largest body. It has space for the largest version plus the versions that precede it in the same frame.
+ */
 export const bodyBytesMax = 2 * 1_048_576;
 
 export const frameKinds = { header: 1, versions: 2, moments: 3, end: 4 } as const;
@@ -39,7 +41,7 @@ export interface Frame {
   readonly packing: Packing;
   /** A view into the file's bytes. */
   readonly body: Uint8Array;
-  /** Counted from 0. The frame starts at byte `offset` of the file. */
+  /** The frame's number, counted from 0. The frame starts at byte `offset` of the file. */
   readonly number: number;
   readonly offset: number;
 }

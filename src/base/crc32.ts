@@ -1,4 +1,5 @@
-// CRC-32 as zlib computes it. Node 21, 22.0 and 22.1 have no `zlib.crc32`, so there it is computed here.
+// Computes CRC-32 checksums that match zlib's. Node 21, 22.0 and 22.1 have no `zlib.crc32`, so this file
+// provides a JavaScript fallback for those versions.
 
 import * as zlib from 'node:zlib';
 
@@ -7,7 +8,10 @@ type Crc32 = (data: Uint8Array | string, previous?: number) => number;
 const reversedPolynomial = 0xedb88320;
 let table: Uint32Array | undefined;
 
-/** `previous`: the checksum of the data before this part. A string counts as its UTF-8 bytes. */
+/**
+ * Returns the CRC-32 of the data. To checksum data in parts, pass the checksum of the earlier parts as
+ * `previous`. A string is checksummed as its UTF-8 bytes.
+ */
 export const crc32: Crc32 = (zlib as { readonly crc32?: Crc32 }).crc32 ?? portableCrc32;
 
 export function portableCrc32(data: Uint8Array | string, previous = 0): number {

@@ -1,7 +1,10 @@
 // Parses JSON that people edit. `JSON.parse` keeps only the last of two equal keys, and on Node 20 does not
 // report the line of an error, so the text is scanned first.
 
-/** Far more than any configuration needs, and far less than the call stack allows. */
+/**
+ * The deepest nesting allowed. It is far more than any configuration needs, and far less than the call stack
+ * allows.
+ */
 const depthMax = 64;
 
 const whitespace = /[ \t\r\n]*/y;
@@ -111,7 +114,10 @@ class JsonScanner {
   }
 }
 
-/** Names a character outside ASCII by its code point: a no-break space or a curly quote is easy to miss. */
+/**
+ * Describes the start of the remaining text for an error message. A non-ASCII character is shown as its code
+ * point, because a no-break space or a curly quote is easy to miss.
+ */
 function describeStart(rest: string): string {
   const codePoint = rest.codePointAt(0);
   if (codePoint === undefined) return 'the end of the file';

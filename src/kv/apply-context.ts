@@ -1,6 +1,6 @@
-// The apply context: the in-progress state of one log entry. It holds the state that the entry started from,
-// the effects of its commands so far, and what the next command waits for. None of it is visible until the
-// entry is fully applied.
+// The apply context holds the in-progress state of one log entry: the state that the entry started from, the
+// effects of its commands so far, and the data that the next command waits for. Readers see none of these
+// effects until the entry is fully applied.
 
 import { assert } from '../base/assert.js';
 import { Hash64 } from '../base/hash.js';

@@ -137,8 +137,9 @@ export interface CompareValue {
 }
 
 /**
- * True if no key in the span was written or deleted after revision `since`. False if deciding that would take
- * more than `kvLimits.transactionSinceMax` writes and also more than that many keys and tombstones.
+ * True if no key in the span was written or deleted after revision `since`. The compare is also false if it
+ * is too expensive to decide: there are more than `kvLimits.transactionSinceMax` writes after `since`, and
+ * the span has more than that many keys and tombstones.
  */
 export interface CompareUnchanged {
   readonly kind: 'unchanged';
@@ -219,7 +220,10 @@ export interface CompactOperation {
   readonly revision: Revision;
 }
 
-/** Moves the store's revision to at least this one (revision-gaps.ts). No effect if it is there already. */
+/**
+ * Raises the store's revision to at least the given revision (revision-gaps.ts). It has no effect if the
+ * store's revision is already that high.
+ */
 export interface RaiseRevisionOperation {
   readonly kind: 'raiseRevision';
   /** 1 .. `kvLimits.raisedRevisionMax`. */
@@ -430,15 +434,18 @@ export const kvLimits = {
   transactionBytesMax: 2 * 1_048_576,
   /** Bytes of keys and values that one transaction may read, in compares and steps together. */
   transactionReadBytesMax: 2 * 1_048_576,
-  /** How often the compares and steps of one transaction may use a key, over all of its keys. */
+  /**
+   * The total number of key uses by the compares and steps of one transaction. A key that is used twice
+   * counts twice.
+   */
   transactionKeyUsesMax: 30_000,
   /** Spans that one transaction compares, reads or deletes. */
   transactionRangesMax: 256,
   /** The length of the suffix that a sequential key adds to its prefix. */
   stampBytes: 20,
   /**
-   * The most that an `unchanged` compare examines: writes since its revision, or keys and tombstones in its
-   * span.
+   * The most records that an `unchanged` compare examines. These are either the writes since its revision, or
+   * the keys and tombstones in its span.
    */
   transactionSinceMax: 10_000,
   /** A session expires after this much cluster time without a write. */
@@ -452,8 +459,8 @@ export const kvLimits = {
   /** Estimated bytes of the whole session table. */
   sessionTableBytesMax: 64 * 1_048_576,
   /**
-   * Results that a session may cache even when the table is full. Over all sessions, this at most doubles the
-   * table's size.
+   * The number of results that a session may cache even when the session table is full. Summed over all
+   * sessions, this allowance at most doubles the table's size.
    */
   sessionOutcomesAlways: 64,
   /** The bounds of a lease's TTL, in cluster time. */

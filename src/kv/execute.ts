@@ -45,8 +45,9 @@ export class Executor {
   }
 
   /**
-   * Executes a command. Returns `undefined` if it must be called again: either `run.needed` must be fetched
-   * first and nothing has changed, or the command is partly applied and continues with the next call.
+   * Executes a command. Returns `undefined` if the method must be called again: either `context.needed` must
+   * be fetched first and nothing has changed, or the command is partly applied and continues with the next
+   * call.
    */
   execute(context: ApplyContext, command: Command): CommandResult | undefined {
     return command.kind === 'client'
@@ -151,7 +152,7 @@ export class Executor {
     return existingOf(this.scope.memtables.head(guard.key))?.createRevision === guard.createRevision;
   }
 
-  /** Whether all ranges that the command needs have been fetched. If not, sets `run.needed`. */
+  /** Whether all ranges that the command needs have been fetched. If not, sets `context.needed`. */
   private isPrefetched(
     context: ApplyContext,
     operation: ClientOperation,

@@ -61,7 +61,7 @@ export const commandLevels: CommandLevels = {
 
 /** The format levels that a process supports. Mixed-version tests substitute their own values. */
 export interface Software {
-  /** State at a higher level is left untouched. */
+  /** The highest supported format level. The process does not touch state that has a higher level. */
   readonly formatLevelMax: number;
   readonly commandLevels: CommandLevels;
 }

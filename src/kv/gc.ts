@@ -188,7 +188,7 @@ function* operationsOf(
   for (const { revision, sub } of deletions) {
     const storeKey = versionKey(revision, sub);
     const record = store.getSync(storeKey);
-    // An earlier process deleted it and exited before recording its progress.
+    // An earlier process deleted this record and exited before recording its progress.
     if (record === undefined) continue;
     const deletedKey = tombstoneKey(keyOfVersion(record, storeKey));
     const tombstone = store.getSync(deletedKey);

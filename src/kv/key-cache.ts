@@ -35,7 +35,10 @@ const bucketWords = 16;
 const bytesPerBucket = 512;
 const none = -1;
 
-/** Bytes that a cached key may take for its value or as slack without passing admission again. */
+/**
+ * Values up to this size are cached without a further admission check. It is also the most unused space that
+ * a record keeps when the key's state shrinks.
+ */
 const allowanceBytes = 4_096;
 /** A value larger than this fraction of the cache is always read from the store. */
 const valueShareMax = 1 / 32;

@@ -53,7 +53,9 @@ export class Memtables {
   private frozenMemtable: Memtable | undefined;
   /** All memtables, newest first: active, frozen, then durable. */
   private readonly memtables: Memtable[] = [this.activeMemtable];
-  /** For each durable memtable, oldest first: the first hold that does not need it. */
+  /**
+   * For each durable memtable, oldest first, the number of the first hold that does not need that memtable.
+   */
   private readonly neededBefore: Hold[] = [];
   private readonly openHolds = new Set<Hold>();
   private nextHold: Hold = 1;

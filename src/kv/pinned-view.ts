@@ -1,7 +1,8 @@
-// A consistent view of a store that holds no LevelDB snapshot (storage/leveldb/snapshot-gate.ts). The applied
-// record and the tables have no history, so they are copied between two batches. History never changes, so it
-// is read from the store in short pages, up to the revision of that applied record. The view's owner must
-// suspend the removal of history until the view is closed, or expire the view first.
+// Provides a consistent view of a store, for backups and Raft snapshots, without holding a LevelDB snapshot
+// (storage/leveldb/snapshot-gate.ts explains why). The applied record and the tables are overwritten in
+// place, so the view copies them into memory between two batches. History records never change, so the view
+// reads them from the store in short pages, up to the revision of the copied applied record. The view's owner
+// must suspend garbage collection of history until the view is closed, or expire the view first.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
@@ -17,24 +18,33 @@ const pageRecords = 1_024;
 const pageBytes = 262_144;
 
 export class PinnedView implements StoreView {
-  /** The number of reads so far. The owner uses it to see whether the view is still in use. */
+  /**
+   * The number of reads so far. The view's owner watches this count to detect whether the view is still in
+   * use.
+   */
   readCount = 0;
   private readonly store: OrderedStore;
   private readonly prefixes: readonly ByteString[];
   private readonly ended: () => void;
   private spool = new RecordSpool();
-  /** Reads that wait for the capture; `undefined` once it has finished. */
+  /** The reads that are waiting for `capture` to finish; `undefined` once it has finished. */
   private waiting: (() => void)[] | undefined = [];
   private failure: Error | undefined;
 
-  /** `tables`: the prefixes of the tables to copy. `ended` is called once, when the pin is not needed any more. */
+  /**
+   * `tables` lists the key prefixes of the tables to copy. `ended` is called once, when the view closes or
+   * expires and no longer needs history to be kept.
+   */
   constructor(store: OrderedStore, tables: readonly ByteString[], ended: () => void = () => undefined) {
     this.store = store;
     this.prefixes = [metadataPrefix, ...tables].sort();
     this.ended = ended;
   }
 
-  /** Fixes the state that the view shows. No batch may be in progress from this call until `done`. */
+  /**
+   * Copies the metadata and tables, which fixes the state that the view shows. No batch may be in progress
+   * from this call until `done`.
+   */
   capture(done: () => void): void {
     this.copy(0, '', (error) => {
       if (error !== undefined) this.expire(error);
@@ -50,7 +60,7 @@ export class PinnedView implements StoreView {
 
   fetchRange(range: StoreRange, done: Fetched): void {
     this.readCount++;
-    // Checked after the read: history may have been removed from the moment the view expired.
+    // Check for expiry after the read, because history may be removed as soon as the view has expired.
     const respond: Fetched = (error, records) => {
       const failure = this.failure ?? error;
       done(failure, failure === undefined ? records : []);
@@ -60,7 +70,7 @@ export class PinnedView implements StoreView {
     } else if (this.failure === undefined && range.start.startsWith(versionPrefix)) {
       this.store.fetchRange(range, respond);
     } else {
-      // Through the store, so that the callback comes after the return.
+      // The empty store read makes the callback asynchronous.
       this.store.fetchMany([], (error) => respond(error, this.spool.range(range)));
     }
   }
@@ -98,12 +108,12 @@ export class PinnedView implements StoreView {
   }
 }
 
-/** The key prefixes of all tables, as a snapshot needs them. */
+/** Returns the key prefixes of all tables. A view for a snapshot must copy all of them. */
 export function tablePrefixes(kinds: TableKinds): ByteString[] {
   return orderedKinds(kinds).map(({ record }) => record.keys);
 }
 
-/** A view of a store that nothing writes to while the view is open. */
+/** Opens a view of an idle store. The caller must not write to the store while the view is open. */
 export function viewOfIdleStore(store: OrderedStore, tables: readonly ByteString[]): StoreView {
   const view = new PinnedView(store, tables);
   view.capture(() => undefined);

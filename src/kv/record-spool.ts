@@ -1,17 +1,18 @@
-// A sorted copy of store records in memory. Each page is packed into one buffer outside V8's heap, because the
-// tables may have a million small records. The limits of the tables (`kvLimits`) bound its size.
+// Holds a sorted in-memory copy of store records, which a pinned view uses for its tables. Each page of
+// records is packed into one buffer outside V8's heap, because the tables may have a million small records.
+// The table limits (`kvLimits`) bound the size of the copy.
 
 import { assert } from '../base/assert.js';
 import { writeByteString, type ByteString } from '../base/bytes.js';
 import { pageWithin, recordsBytes, type StoreRange, type StoreRecord } from './store.js';
 
-/** Before each record: u32 length of the key, u32 length of the value. */
+/** The size of the header that precedes each record: u32 key length, u32 value length. */
 const headerBytes = 8;
 
 export class RecordSpool {
   private readonly pages: { readonly lastKey: ByteString; readonly bytes: Buffer }[] = [];
 
-  /** `records` are ascending, and come after all that were appended before. */
+  /** `records` must be in ascending key order, and must sort after all records appended earlier. */
   append(records: readonly StoreRecord[]): void {
     const last = records.at(-1);
     if (last === undefined) return;
@@ -27,7 +28,10 @@ export class RecordSpool {
     this.pages.push({ lastKey: last.key, bytes });
   }
 
-  /** As `OrderedStore.fetchRange`, ascending only. The values are views into the spool. */
+  /**
+   * Like `OrderedStore.fetchRange`, but only in ascending order. The returned values are views into the
+   * spool.
+   */
   range({ start, end, limit, reverse, bytesMax = Infinity }: StoreRange): readonly StoreRecord[] {
     assert(!reverse, 'a spool is read in ascending order');
     const found: StoreRecord[] = [];

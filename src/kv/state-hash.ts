@@ -39,7 +39,7 @@ export function hashDeletion(key: ByteString, revision: Revision): [high: number
   return new Hash64(0x2545f491, 0x4f6cdd1d).number(revision).text(key).signedWords();
 }
 
-/** The sum of record hashes modulo 2^64. What is added and subtracted may be signed. */
+/** The sum of record hashes modulo 2^64. The words that are added or subtracted may be signed. */
 export class ContentHash {
   /** Unsigned 32 bits each. */
   high = 0;
@@ -72,7 +72,10 @@ export class StateHashes {
   private readonly words = new Uint32Array(2 * stateHashesKept);
   private newest = -1;
 
-  /** `index` is one more than the last one, or the first. */
+  /**
+   * Records the hash after entry `index`. Except in the first call, `index` must be one more than the
+   * previous index.
+   */
   push(index: number, high: number, low: number): void {
     const slot = index % stateHashesKept;
     this.indexes[slot] = index;
@@ -89,7 +92,7 @@ export class StateHashes {
     return hashHex(this.words[2 * slot] ?? 0, this.words[2 * slot + 1] ?? 0);
   }
 
-  /** The newest `count` or fewer, oldest first. */
+  /** Returns up to `count` of the newest pairs of index and hash, oldest first. */
   newestPairs(count: number): (readonly [index: number, hash: string])[] {
     const pairs: (readonly [index: number, hash: string])[] = [];
     for (let index = Math.max(0, this.newest - count + 1); index <= this.newest; index++) {

@@ -214,8 +214,8 @@ export class StateMachine {
   }
 
   /**
-   * Leases with an id above `id`, ascending. Returns `undefined` while an entry is partly applied, since it
-   * may end some.
+   * Returns leases with an id above `id`, in ascending order. Returns `undefined` while an entry is partly
+   * applied, because that entry may end some leases.
    */
   leasesAfter(id: LeaseId, limit: number): readonly Lease[] | undefined {
     return this.context === undefined ? this.tables.leases.after(id, limit) : undefined;
@@ -500,8 +500,9 @@ export class StateMachine {
   }
 
   /**
-   * Detects at startup that history has lost its tail, which would otherwise show only when it is read. Every
-   * revision has a record, unless it is at or below `removed` or a raise skipped it.
+   * Detects at startup that the newest history records are missing, which would otherwise be noticed only
+   * when they are read. Every revision has a record, unless the revision is at or below `removed` or was
+   * skipped by a raise.
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {

@@ -6,9 +6,10 @@ import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 
 /**
- * The key prefix of history. Its records are written once, in order, and never changed. Nothing refers to one
- * before its batch is complete or after a batch has deleted it. A store may therefore keep them separately,
- * write them before the rest of a batch, and delete them after it.
+ * The key prefix of history. History records are written once, in order, and never changed. No other record
+ * refers to a history record before its batch is complete, or after a batch has deleted it. A store may
+ * therefore keep history records separately, write them before the rest of a batch, and delete them after the
+ * rest of a batch.
  */
 export type HistoryPrefix = 'V/';
 
@@ -55,15 +56,19 @@ export function pageWithin(records: readonly StoreRecord[], bytesMax = Infinity)
 }
 
 /**
- * The store at one applied index, for backups and snapshots (pinned-view.ts). An open view keeps compacted
- * history on disk: open few, and close each.
+ * A view of the store at one applied index, for backups and snapshots (pinned-view.ts). An open view keeps
+ * compacted history on disk, so open few views and always close them.
  */
 export interface StoreView {
-  /** The value in the store now, which may be newer than the view. Throws once the view has ended. */
+  /**
+   * Returns the key's current value in the store, which may be newer than the view. Throws once the view is
+   * closed or has expired.
+   */
   getLatest(key: ByteString): Uint8Array | undefined;
   /**
-   * Reads the metadata or a table as it was at the view's index, or history. History also has the versions
-   * written since, so the range must end at the view's revision. Fails once the view is closed or has expired.
+   * Reads a range of the metadata, of a table, or of history. Metadata and tables are returned as of the
+   * view's index. History also contains the versions written later, so a history range must end at the view's
+   * revision. Fails once the view is closed or has expired.
    */
   fetchRange(
     range: StoreRange,
@@ -101,8 +106,9 @@ export interface OrderedStore {
    */
   writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited?: boolean): void;
   /**
-   * The disk is low: starts to free the space of everything that was deleted, however little. Cheap when
-   * there is nothing to free. Absent from stores whose deletions free their space at once.
+   * Called when disk space is low. Starts to free the space of all deleted records, however small the gain.
+   * The call is cheap when there is nothing to free. Stores that free space immediately on deletion omit this
+   * method.
    */
   reclaimSpace?(freeBytes: number): void;
 }
@@ -110,8 +116,9 @@ export interface OrderedStore {
 /** A store that its owner closes. */
 export interface OpenStore extends OrderedStore {
   /**
-   * True if an older release has opened the store, so that google/leveldb#320 may affect its files. Only range
-   * reads can be trusted then, and only after a check against the hashes (server/lifecycle/store-rebuild.ts).
+   * True if an older release has opened the store, so that the LevelDB bug google/leveldb#320 may have
+   * affected its files. In that case only range reads can be trusted, and only after their results are
+   * verified against the hashes (server/lifecycle/store-rebuild.ts).
    */
   readonly needsRebuild?: boolean;
   /** The size of the store's files when last measured. */

@@ -71,7 +71,7 @@ export class WriteTxn {
     this.moments.compact(revision);
   }
 
-  /** Makes a higher revision the newest one without writing anything. */
+  /** Raises the current revision to `revision` without writing a key. */
   skipTo(revision: Revision): void {
     this.recordRevisionTime();
     this.revision = revision;
@@ -83,8 +83,8 @@ export class WriteTxn {
   }
 
   /**
-   * Writes a version of a key. `known` is the key's previous state, from `Layers.head`. `leaseId` is a lease
-   * that can accept the key, or 0 for none.
+   * Writes a version of a key. `known` is the key's previous state, from `Memtables.head`. `leaseId` is a
+   * lease that can accept the key, or 0 for none.
    */
   put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
     const previous = this.isCompactedTombstone(known) ? undefined : known;

@@ -1,5 +1,6 @@
-// Decodes the log entries of release a046669. A payload is little endian: u8 format (1), f64 cluster time, f64
-// wall time, u32 count, then each command as a u32 length and a MessagePack array.
+// Decodes the log entries of the legacy release a046669, so that its data can be migrated. A payload is
+// little endian: u8 format (1), f64 cluster time, f64 wall time, u32 count, then each command as a u32 length
+// and a MessagePack array.
 
 import { Unpackr } from 'msgpackr';
 import { asBuffer, toByteString, type ByteString } from '../base/bytes.js';
@@ -7,7 +8,7 @@ import { KvorumError } from '../base/errors.js';
 import type { LogEntry } from '../raft/types.js';
 import type { LegacyStamp } from './sessions.js';
 
-/** `ifRevision`: the modRevision that the key must have; 0: it must not exist. */
+/** `ifRevision` is the modRevision that the key must have. 0 means that the key must not exist. */
 export type LegacyOperation =
   | {
       readonly kind: 'put';

@@ -1,4 +1,5 @@
-// Recognises a data directory of release a046669 and reads its JSON files. Never writes to it.
+// Recognises a data directory of the legacy release a046669, whose data must be migrated, and reads its JSON
+// files. This code never writes to the directory.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +15,10 @@ export interface LegacyMember {
 
 const fileFormatVersion = 1;
 
-/** Either file is enough, so that a directory with one corrupt file is still recognised and left alone. */
+/**
+ * Whether the directory belongs to the legacy release. One of the two files is enough, so a directory with
+ * one corrupt file is still recognised and left untouched.
+ */
 export function isLegacyDirectory(dataDirectory: string): boolean {
   return ['identity.json', 'cluster.json'].some((name) => {
     try {
@@ -39,7 +43,8 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
       `${dataDirectory} was created by release a046669 for a node that never joined a cluster: it holds no data, remove it`,
     );
   }
-  // Without it, a store that a snapshot has replaced could be taken for the current one.
+  // Without `current.json`, an old store that a snapshot has replaced could be mistaken for the current
+  // store.
   if (record['namesPair'] === true && !disk.existsSync('current.json')) {
     throw missingFile(dataDirectory, 'current.json');
   }
@@ -47,7 +52,10 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
   return { nodeId, clusterId };
 }
 
-/** Throws `FORMAT` with the migration steps for a directory of release a046669, or as `readLegacyMember`. */
+/**
+ * Rejects a directory of release a046669 by throwing `FORMAT` with the migration steps. It also throws the
+ * errors of `readLegacyMember`. Does nothing for any other directory.
+ */
 export function refuseLegacyDirectory(dataDirectory: string): void {
   if (!isLegacyDirectory(dataDirectory)) return;
   const { nodeId } = readLegacyMember(dataDirectory);

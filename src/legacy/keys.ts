@@ -1,5 +1,6 @@
-// The live keys during a migration, and the versions that the end of the log adds, in a scratch database so that
-// memory stays bounded. Calls must not overlap: no iterator may be open during a write (google/leveldb#320).
+// A scratch database for migrating legacy data. It holds the live keys, and the versions created by replaying
+// the end of the log. They are kept on disk so that memory use stays bounded. Calls must not overlap, because
+// no iterator may be open during a write (google/leveldb#320).
 
 import { Level } from 'level';
 import { decodeVersions, encodeVersions } from '../backup/bodies.js';
@@ -15,13 +16,13 @@ export interface LiveKey {
 }
 
 const batchBytes = 4 * 1_048_576;
-/** Estimated memory of a pending change beside its key and value. */
+/** The estimated memory use of a pending change, excluding its key and value. */
 const changeBytes = 200;
 
 export class ScratchKeys {
   private readonly database: Level<Buffer, Buffer>;
   private readonly content = new ContentHash();
-  /** Not written yet; `undefined`: deleted. */
+  /** The changes that are not written to the database yet. `undefined` marks a deleted key. */
   private readonly pending = new Map<ByteString, LiveKey | undefined>();
   private pendingVersions: SavedVersion[] = [];
   private pendingBytes = 0;
@@ -51,7 +52,7 @@ export class ScratchKeys {
     return record && (JSON.parse(record.toString()) as LiveKey);
   }
 
-  /** Makes the version the newest of its key. `before`: what `get` returns for the key. */
+  /** Makes `next` the newest version of its key. `before` must be the result of `get` for that key. */
   apply(next: SavedVersion, before: LiveKey | undefined): void {
     const { key, value, revision, createRevision, version } = next;
     if (before !== undefined) this.content.subtract(...before.hash);
@@ -61,14 +62,17 @@ export class ScratchKeys {
     this.pendingBytes += changeBytes + key.length;
   }
 
-  /** As `apply`, for a version that the old store does not hold: `appended` lists it. */
+  /**
+   * Like `apply`, for a version that is not in the legacy store. The version is also saved, so that
+   * `appended` yields it.
+   */
   append(next: SavedVersion, before: LiveKey | undefined): void {
     this.apply(next, before);
     this.pendingVersions.push(next);
     this.pendingBytes += next.value.length;
   }
 
-  /** The first `limit` live keys from `start` to before `end`. */
+  /** Returns the first `limit` live keys from `start` (inclusive) to `end` (exclusive). */
   async range(start: ByteString, end: ByteString | undefined, limit: number): Promise<ByteString[]> {
     await this.flush();
     const bounds = {
@@ -94,7 +98,7 @@ export class ScratchKeys {
     this.pendingBytes = 0;
   }
 
-  /** The appended versions in order, as far as they were flushed. */
+  /** Yields the versions passed to `append`, in order. Versions that are not flushed yet are omitted. */
   *appended(): Generator<SavedVersion[], void> {
     for (let number = 0; number < this.versionBatches; number++) {
       yield decodeVersions(this.database.getSync(storeKey(`V/${number}`)) as Buffer);

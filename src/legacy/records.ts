@@ -1,5 +1,5 @@
-// Decodes the store records of release a046669 (store format 2). All numbers are big endian, and every record
-// is verified against its check.
+// Decodes the store records of the legacy release a046669 (store format 2), so that its data can be migrated.
+// All numbers are big endian, and every record's checksum is verified.
 
 import { numberAt, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';

@@ -1,11 +1,12 @@
-// The session table of release a046669, reduced to one question: did that release execute a logged command? A log
-// also holds retries and commands of expired sessions, and replaying those would invent writes.
+// A minimal model of the session table of the legacy release a046669. A migration uses it to decide whether
+// that release executed a logged command. The log also holds retries and commands of expired sessions, and
+// replaying those would create writes that never happened.
 
 import type { ByteString } from '../base/bytes.js';
 
 export interface LegacyStamp {
   readonly sessionId: ByteString;
-  /** In cluster time. */
+  /** The session's creation time, in cluster time. */
   readonly createdMs: number;
   readonly sequence: number;
   readonly acknowledgedThrough: number;
@@ -25,7 +26,7 @@ const aheadMsMax = 300_000;
 const sessionsMax = 10_000;
 const sequenceWindow = 4_096;
 const tableBytesMax = 64 * 1_048_576;
-/** A session with fewer outcomes is served even when the table is full. */
+/** A session with fewer cached results than this may execute commands even when the table is full. */
 const outcomesAlways = 64;
 const sessionBytes = 256;
 const outcomeBytes = 96;
@@ -97,7 +98,9 @@ export class LegacySessions {
     }
   }
 
-  /** A closed session stays until its first sequence is too old to open it again. */
+  /**
+   * Closes a session. It stays in the table until a late copy of its first command is too old to reopen it.
+   */
   private close(id: ByteString, session: LegacySession, nowMs: number): void {
     this.remove(id, session);
     const deadlineMs = session.createdMs + ttlMs;

@@ -1,5 +1,6 @@
-// The state of a node of release a046669 at the end of its log: verifies the history in a copy of its store,
-// replays the log entries after it by that release's rules, and lists every version for a backup.
+// Reconstructs the final state of a node of the legacy release a046669, for migration. It verifies the
+// history in a copy of the node's store, replays the remaining log entries by that release's rules, and lists
+// every version for a backup.
 
 import { Level } from 'level';
 import { assertNever } from '../base/assert.js';
@@ -23,18 +24,18 @@ import {
 import { LegacySessions } from './sessions.js';
 
 export interface LegacyPaths {
-  /** The store in the data directory. Only named in errors. */
+  /** The path of the store in the data directory. It is used only in error messages. */
   readonly original: string;
-  /** A copy of it, which LevelDB may change. */
+  /** The path of a copy of the store, which LevelDB may modify. */
   readonly copy: string;
-  /** A directory that does not exist yet. */
+  /** The path for the scratch database. The directory must not exist yet. */
   readonly scratch: string;
 }
 
 type Database = Level<Buffer, Buffer>;
 
 const pageBytes = 1_048_576;
-/** A range delete over either limit has no effect. */
+/** A range delete that exceeds either of these two limits has no effect. */
 const deleteKeysMax = 10_000;
 const deleteKeyBytesMax = 8 * 1_048_576;
 const nothingApplied: LegacyApplied = {
@@ -104,7 +105,7 @@ export class LegacyState {
     };
   }
 
-  /** Every version in order, or only the live ones. */
+  /** Yields all versions in order or, with `currentOnly`, only the current version of each live key. */
   async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
     const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
     for (const pages of [this.history(), this.keys.appended()]) {

@@ -14,7 +14,10 @@ export interface ConfigurationAt {
 }
 
 export class Configurations {
-  /** Ascending and never empty. The first is committed; the others are not known to be. */
+  /**
+   * The configurations in log order; never empty. The first one is committed, and the others are not known to
+   * be committed.
+   */
   private readonly known: ConfigurationAt[];
 
   /** `committed` is the latest configuration at or below the commit index. It may precede the log's base. */

@@ -50,9 +50,9 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
 }
 
 /**
- * A leader responds to no write until it has applied its log, so a member with more to apply than
- * `applyBytesMax` lets the others campaign first. Only for one election timeout: it may be the only one that
- * can win.
+ * Whether this member lets the others campaign first. A new leader responds to no write until it has applied
+ * its log, so a member whose apply backlog exceeds `applyBytesMax` holds back. It does so for only one
+ * election timeout, because it may be the only member that can win.
  */
 function yieldsToOthers(state: RaftState): boolean {
   const { apply, log, configuration, config } = state;

@@ -160,14 +160,17 @@ function hasQuorum(state: RaftState, leader: Leader): boolean {
   return state.now - heardMs <= state.config.electionTimeoutMsMin;
 }
 
-/** A leader whose disk hangs would keep the cluster from electing one that can write (hashicorp/raft#503). */
+/**
+ * Whether this leader's disk hangs. If such a leader stayed in office, the cluster could not elect a leader
+ * that can write (hashicorp/raft#503).
+ */
 function isDiskHung(state: RaftState): boolean {
   return state.now - state.persistQueue.busySinceMs > state.config.diskHungMs;
 }
 
 /**
- * Sends the commit index to followers that no AppendEntries has brought it to. It reuses the last round
- * number, so no read joins it.
+ * Sends a heartbeat with the commit index to each follower that has not been sent that index yet. The
+ * heartbeat reuses the last round number, so no read joins it.
  */
 function sendCommitNotices(state: RaftState, leader: Leader): void {
   leader.commitNoticeMs = Infinity;

@@ -36,8 +36,8 @@ export type Input = Timed &
      */
     | { readonly kind: 'persisted'; readonly term: Term; readonly index: LogIndex; readonly sequence: number }
     /**
-     * The WAL finished an internal write while one of the core's was queued, so the latter starts only now.
-     * This distinguishes a slow disk from a hung one.
+     * The WAL finished an internal write that delayed a write requested by the Raft core, so the requested
+     * write starts only now. This input distinguishes a slow disk from a hung one.
      */
     | { readonly kind: 'unitHeldUp' }
     /** Everything up to `index` has been applied. */

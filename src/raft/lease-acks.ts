@@ -3,10 +3,14 @@
 // heartbeat is tracked at a time, so the state has constant size.
 
 export class LeaseAcks {
-  /** The send time of the latest heartbeat that is known to precede a promise. */
+  /**
+   * The time from which the follower's promise is counted: the send time of the latest heartbeat known to
+   * have been sent before the promise was made.
+   */
   fromMs = -Infinity;
   /**
-   * The last round tracked. A resend of it is not tracked, because the response could be to the first copy.
+   * The last heartbeat round that was tracked. A resend of that round is not tracked, because the response
+   * could belong to the first copy.
    */
   private round = 0;
   private sentMs = 0;

@@ -174,7 +174,7 @@ export class Log {
   /**
    * The largest index at or below `index` whose term is at most `term`. If another log has `term` at `index`,
    * the two logs cannot match after the result (§5.3: back up by terms, not by entries). Terms below the base
-   * are unknown, so a result below the base means only that.
+   * are unknown, so a result below the base means only that any match lies below the base.
    */
   lastIndexAtOrBelow(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.last);

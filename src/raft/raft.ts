@@ -87,8 +87,8 @@ export interface PeerProgress {
 }
 
 /**
- * Cache kept for entries with no known consumer. It serves followers that lag slightly when this member is
- * elected.
+ * The cache size kept for entries that no known consumer needs. If this member is elected, it can send those
+ * entries to slightly lagging followers without reading the disk.
  */
 const consumedBytesMax = 2 * 1_048_576;
 
@@ -424,7 +424,8 @@ export class Raft {
   private peerDown(peer: NodeId): void {
     const { state } = this;
     state.voteRejections.forget(peer);
-    // A process that restarts applies its log again from the last index in its store.
+    // The peer may have restarted, in which case it reapplies its log from the last index in its store. Its
+    // reported applied index is therefore no longer valid.
     const progress = state.role.name === 'leader' ? state.role.progress.get(peer) : undefined;
     if (progress !== undefined) progress.appliedIndex = 0;
     if (state.role.name === 'leader') state.role.progress.get(peer)?.pause();

@@ -7,7 +7,7 @@ const weight = 0.2;
 export class RoundTrip {
   /** `undefined` before the first response. */
   smoothedMs: number | undefined;
-  /** The round that is timed; 0 while none is. */
+  /** The heartbeat round that is being timed, or 0 if there is none. */
   private round = 0;
   private sentMs = 0;
 

@@ -1,6 +1,6 @@
 // A member's state, as one plain object shared by the files of the core. Role-specific state lives in the
-// `Role` union, so other roles cannot read it and a role change drops it. Only `roles` replaces the role, and
-// only `raft` creates this object. Source: Figure 2, "State".
+// `Role` union, so other roles cannot read it and a role change drops it. Only roles.ts replaces the role,
+// and only raft.ts creates this object. Source: Figure 2, "State".
 
 import type { Prng } from '../base/prng.js';
 import type { ApplyQueue } from './apply-queue.js';
@@ -18,7 +18,7 @@ import type { PersistQueue } from './persist-queue.js';
 export interface RaftState {
   readonly nodeId: NodeId;
   readonly config: RaftConfig;
-  /** The configurations in the log. Only `membership` changes them and the state derived from them. */
+  /** The configurations in the log. Only membership.ts changes them and the state derived from them. */
   readonly configurations: Configurations;
   /** The configuration in effect, which is the latest in the log. */
   configuration: Configuration;
@@ -54,7 +54,10 @@ export interface RaftState {
   readonly leaderLease: boolean;
   /** The end of this member's lease promise (lease.ts). It survives changes of role and term. */
   promisedUntilMs: number;
-  /** Until then a member with an apply backlog lets others campaign first, ms. Cleared by a leader. */
+  /**
+   * The time until which this member lets others campaign first because it has an apply backlog. It is
+   * cleared when the member learns of a leader.
+   */
   yieldsUntilMs: number | undefined;
   /** Whether currentTerm or votedFor changed in this step. */
   hardStateChanged: boolean;
@@ -77,15 +80,21 @@ export interface Follower {
   readonly leaderId: NodeId | undefined;
   /** When the leader was last heard from, ms; -Infinity without a leader. */
   leaderHeardMs: number;
-  /** The link to the leader broke after it was last heard from. A hint: changes timing only. */
+  /**
+   * Whether the link to the leader broke after the leader's last message. This is a hint that affects only
+   * timing.
+   */
   isLeaderLinkDown: boolean;
   /** AppendEntries has verified that the log matches this leader's through this index. At most lastIndex. */
   verifiedIndex: LogIndex;
-  /** A pre-vote begins when this has passed, ms. */
+  /** The time at which this follower starts a pre-vote. */
   electionDeadlineMs: number;
   /** The WAL write that holds a granted vote; `undefined` if there is none or it is durable. */
   grantSequence: number | undefined;
-  /** Until then a TimeoutNow waits for the state machine to reach the commit index, ms. */
+  /**
+   * The time at which the last TimeoutNow request expires. Until then, this member campaigns as soon as its
+   * state machine reaches the commit index.
+   */
   takeOverUntilMs: number;
   /** This node's pending ReadIndex requests, in the order sent. At most `readsMax`. */
   readonly waitingReads: number[];
@@ -102,11 +111,14 @@ export interface Candidate {
   readonly name: 'candidate';
   /** Includes its own vote only once that is durable. */
   readonly votes: Map<NodeId, boolean>;
-  /** The WAL write that holds its own vote. */
+  /** The sequence of the WAL write that holds the candidate's own vote. */
   readonly voteSequence: number;
   /** The leader requested this election, so even members with a live leader respond (§4.2.3). */
   readonly leadershipTransfer: boolean;
-  /** Restarts when its own vote is durable, because vote requests are sent only then. */
+  /**
+   * The election deadline. It is reset when the candidate's own vote is durable, because vote requests are
+   * sent only then.
+   */
   electionDeadlineMs: number;
 }
 

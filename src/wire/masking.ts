@@ -1,8 +1,11 @@
 // Chooses the masking keys of WebSocket frames. Random keys stop a proxy from mistaking user data for HTTP
-// (RFC 6455 §5.3 and §10.3), at the cost of a pass over every byte on both sides. An all-zero key, for which
-// ws skips both passes, is used only after a connection has been shown to have no proxy that reads it.
+// (RFC 6455 §5.3 and §10.3), but cost a pass over every byte on both sides. The `ws` library skips both
+// passes for an all-zero key. That key is used only once it is known that no proxy can read the connection.
 
-/** Header of the upgrade response: the loopback connection as the node sees it. */
+/**
+ * The header in the WebSocket upgrade response in which the node describes the loopback connection that it
+ * accepted.
+ */
 export const connectionHeader = 'kvorum-connection';
 
 /** The fields of `net.Socket` that identify a connection. */
@@ -12,14 +15,18 @@ export interface SocketEnds {
   readonly localPort?: number | undefined;
 }
 
-/** The value of `connectionHeader` for an accepted socket; `undefined` unless it is a loopback one. */
+/**
+ * Returns the value of `connectionHeader` for an accepted socket, or `undefined` if the socket is not a
+ * loopback connection.
+ */
 export function connectionHeaderOf(accepted: SocketEnds): string | undefined {
   return isLoopback(accepted) ? `${accepted.remotePort} ${accepted.localPort}` : undefined;
 }
 
 /**
- * Whether the node accepted the very loopback connection that was dialed. A loopback address alone proves
- * nothing, because sidecars and port forwards listen there. They reach the node from another port.
+ * Whether the connection that the node accepted is the same loopback connection that was dialed, with no
+ * proxy in between. A loopback address alone does not prove this, because sidecars and port forwards also
+ * listen on loopback. Such a proxy is detected because it connects to the node from a different port.
  */
 export function isDirectLoopback(dialed: SocketEnds | undefined, header: unknown): boolean {
   return dialed !== undefined && isLoopback(dialed) && header === `${dialed.localPort} ${dialed.remotePort}`;

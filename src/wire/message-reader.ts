@@ -12,7 +12,7 @@ export class MessageReader {
   needsFallback = false;
   private bytes: Buffer = empty;
   private at = 0;
-  /** The elements of all arrays so far, counted as `scan` does. */
+  /** The number of elements in all arrays so far, counted as in `validateMsgpack`. */
   private elements = 0;
 
   /** Starts reading a message. Call `end` afterwards, or the reader keeps it in memory. */

@@ -24,8 +24,8 @@ import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
 /**
- * Looking up which of this many versions are current takes about two milliseconds, like decoding a history
- * page.
+ * The page size when only current versions are wanted. Checking this many versions takes about two
+ * milliseconds, as long as decoding a history page.
  */
 const currentPageRecords = 256;
 const revisionTimePageRecords = 1_024;

@@ -1,4 +1,4 @@
-// The metadata of a backup. It has its own file because the client library exposes this type.
+// Declares the metadata of a backup. The type has its own file because the client library exposes it.
 
 import type { Revision } from '../commands.js';
 
@@ -19,6 +19,9 @@ export interface SavedState {
   readonly contentHash: string;
   /** The estimated size of all versions ever superseded. */
   readonly supersededBytes: number;
-  /** A restore keeps the revision numbers. Set only in backups that migrate data of release a046669. */
+  /**
+   * If true, a restore keeps the revision numbers. It is set only in backups that migrate data from the
+   * legacy release a046669.
+   */
   readonly keepsRevisions?: boolean;
 }

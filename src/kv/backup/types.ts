@@ -7,7 +7,8 @@ import type { HistoryPosition } from '../records/schema.js';
 import type { RevisionTime } from '../tables/revision-times.js';
 
 /**
- * One version of a key, or its deletion. A deletion has an empty value and 0 in the fields that describe one.
+ * One version of a key, or the key's deletion. A deletion has an empty value, and 0 in the fields that
+ * describe a value.
  */
 export interface SavedVersion extends HistoryPosition {
   readonly key: ByteString;

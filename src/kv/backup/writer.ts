@@ -35,11 +35,20 @@ import { hashTableRecord } from '../tables/table.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
-/** The minimum revision increase. No cluster writes this much after its last backup. */
+/**
+ * The minimum amount by which a restore raises revisions. No cluster writes this many revisions after its
+ * last backup.
+ */
 export const revisionsRaisedByMin = lossMarginMin;
-/** Revisions rise by a multiple of this, which is more than a cluster writes in a second. */
+/**
+ * A restore raises revisions by a multiple of this number, which is more revisions than a cluster can write
+ * in a second.
+ */
 export const secondRevisions = revisionStep;
-/** Longer than a session's TTL plus the time by which its creation may be ahead of cluster time. */
+/**
+ * How far a restore advances cluster time. The jump exceeds a session's TTL plus the time by which a
+ * session's creation may be ahead of cluster time, so all old sessions expire.
+ */
 const clusterTimeJumpMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
 
 /** The state of the store once the restore is complete. */
@@ -100,7 +109,8 @@ export class RestoreWriter {
     this.saved = saved;
     const isMigration = saved.keepsRevisions === true;
     this.raisedBy = isMigration ? 0 : marginAfterLoss(saved.revision, wallTimeMs);
-    // A restore compacts, which needs its level. A migrated cluster has no older nodes, so it starts like a new one.
+    // A restore compacts history, so it needs at least the format level that introduced compaction. A
+    // migrated cluster has no older nodes, so it starts at the highest level, like a new cluster.
     const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
     this.formatLevel = Math.max(saved.formatLevel, levelMin);
     this.compactedRevision = saved.compactedRevision + this.raisedBy;

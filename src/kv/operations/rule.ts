@@ -43,8 +43,8 @@ export interface OperationRule<O extends ClientOperation> {
   touches(operation: O, visitor: TouchVisitor): void;
   /**
    * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
-   * fetch or tick. Changes only `run.load`. Operations that read only single keys need no fetch and omit this
-   * method.
+   * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
+   * this method.
    */
   needs?(scope: Scope, context: ApplyContext, operation: O): Needed | undefined;
   /**
@@ -56,8 +56,8 @@ export interface OperationRule<O extends ClientOperation> {
 
 export interface LeaderCommandRule<C extends LeaderCommand> {
   /**
-   * Applies the command and adds its changes to `run.effects`. Returns `undefined` to yield, like an
-   * operation, and keeps its progress in `run.load`.
+   * Applies the command and adds its changes to `context.effects`. Returns `undefined` to yield, like an
+   * operation, and keeps its progress in `context.load`.
    */
   apply(scope: Scope, context: ApplyContext, command: C): CachedResult | undefined;
 }

@@ -27,7 +27,7 @@ export interface ScanPlan {
   readonly span: KeySpan;
   readonly reverse: boolean;
   readonly revision: Revision;
-  /** What `visit` needs besides the key. Nothing else is read. */
+  /** The data that `visit` needs besides the key. The scan reads nothing else. */
   readonly wants: 'nothing' | 'heads' | 'values';
   /** Keys to examine per slice; 1 or more. */
   readonly sliceKeys: number;
@@ -374,7 +374,7 @@ function want(step: Step, { revision, sub, valueBytes }: SkipLink): void {
   step.wantedBytes = valueBytes;
 }
 
-/** What reading the steps' next versions takes. */
+/** The number of bytes needed to read the next version of each step. */
 function bytesOf(steps: readonly Step[]): number {
   return steps.reduce((bytes, { key, wantedBytes }) => bytes + key.length + wantedBytes, 0);
 }

@@ -44,7 +44,7 @@ const plainFormatVersion = 5;
 
 /** The latest state of a key without its value: the contents of its `L/` or `T/` record. */
 export interface Head {
-  /** True for a tombstone, which has no value and 0 in the fields that describe one. */
+  /** True for a tombstone, which has no value and has 0 in the fields that describe a value. */
   readonly deleted: boolean;
   /** Revision of this version or of the deletion. */
   readonly modRevision: Revision;
@@ -144,7 +144,7 @@ export const revisionTimePrefix = 'R/';
 export const leasePrefix = 'E/';
 export const configurationPrefix = 'C/';
 export const supersededPrefix = 'G/';
-/** The exclusive end of that prefix. */
+/** The exclusive end of the `G/` key range. */
 export const supersededEnd = 'G0';
 // '0' follows '/', so these are the exclusive ends of the prefixes.
 const liveEnd = 'L0';
@@ -369,7 +369,7 @@ export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head 
   };
 }
 
-/** Each as u64 revision, u32 sub, u32 valueBytes. */
+/** Writes each link as u64 revision, u32 sub, u32 valueBytes. */
 export function writeSkipLinks(target: Buffer, milestones: readonly SkipLink[], offset: number): void {
   let at = offset;
   for (const { revision, sub, valueBytes } of milestones) {

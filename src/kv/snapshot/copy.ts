@@ -1,5 +1,6 @@
-// Copies a store into an empty one the way a snapshot does: history and tables are read, the live records and
-// tombstones are derived from history, and the result is verified against the applied record's hashes.
+// Copies a store into an empty store in the same way as a snapshot transfer. It reads history and the tables,
+// derives the live records and tombstones from history, and verifies the result against the hashes in the
+// applied record.
 
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
@@ -21,18 +22,20 @@ export interface CopyPlan {
   readonly software: Software;
   readonly kinds: TableKinds;
   /**
-   * Leaves out the history that was compacted, including any that reappeared after its removal. This consults
-   * the source's live records; if they are wrong, the copy fails its verification.
+   * If true, the copy omits compacted history, including records that reappeared after they were deleted. The
+   * source's live records decide which versions to keep; if those records are wrong, the copy fails
+   * verification.
    */
   readonly dropsCompacted: boolean;
 }
 
-/** One synced batch of the target. */
+/** The size limits of one chunk. Each chunk is written to the target as one synced batch. */
 const chunkLimits = { bytesMax: 4 * 1_048_576, recordsMax: 8_192 };
 
 /**
- * Nothing else may use either store. The target gets its applied record last, and only if the hashes match.
- * `done` gets `CORRUPT` or `PROTOCOL` if the source contradicts itself, `FORMAT`, or an error of a store.
+ * Copies the source store into the target. The caller must have exclusive use of both stores. The target's
+ * applied record is written last, and only if the hashes match. `done` gets `CORRUPT` or `PROTOCOL` if the
+ * source is inconsistent, `FORMAT` if its format level is unsupported, or a store error.
  */
 export function copyVerified(plan: CopyPlan, done: Done): void {
   new Copy(plan, done).start();
@@ -70,7 +73,7 @@ class Copy {
     });
   }
 
-  /** Decides what history the target will lack. */
+  /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
   private planRemoval({ applied: { compactedRevision }, removal }: ViewState): GcProgress {
     if (!this.plan.dropsCompacted || compactedRevision === 0) return removal;
     const current = new CurrentVersions(this.view, compactedRevision);

@@ -1,7 +1,7 @@
-// Decides which versions were current at a pinned revision, while the store keeps changing. A key that was
-// written since is followed back along its history. That chain is cut if the key was deleted, the deletion was
-// compacted, and the key was created again; such keys are found from their deletions, which are still in
-// history because its removal is suspended.
+// Determines which versions were current at a pinned revision, while the store keeps changing. For a key that
+// was written after that revision, the lookup follows the key's chain of versions backwards. The chain is cut
+// if the key was deleted, the deletion was compacted, and the key was created again. For such keys the lookup
+// starts from the deletion record instead, which is still in history because garbage collection is suspended.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
@@ -28,9 +28,12 @@ import { decodeVersion, firstLinkBack } from '../records/version-record.js';
 import { recordKinds } from '../record-kinds.js';
 import type { StoreView } from '../store.js';
 
-/** Bytes of newer versions that are read in one event-loop tick, plus the rest of one key's chain. */
+/**
+ * The bytes of newer versions that may be read in one event-loop tick. The chain of the current key is always
+ * finished, so a tick may read more.
+ */
 const tickBytesMax = 262_144;
-/** Counted for each of those reads, in addition to its bytes. */
+/** The fixed cost that each read counts against `tickBytesMax`, in addition to the bytes read. */
 const readCostBytes = 512;
 /** Bounds `deletedLater` to about 200 MB. */
 const deletedLaterMax = 4_000_000;
@@ -38,7 +41,10 @@ const deletedLaterMax = 4_000_000;
 export class CurrentVersions {
   private readonly view: StoreView;
   private readonly revision: Revision;
-  /** Store keys of the versions that were current at the revision, and whose key was deleted by `scanned`. */
+  /**
+   * The store keys of versions that were current at the pinned revision, and whose key was deleted at or
+   * before the history position `scanned`.
+   */
   private readonly deletedLater = new Set<ByteString>();
   private scanned: HistoryPosition;
   private tickBytes = 0;
@@ -51,15 +57,15 @@ export class CurrentVersions {
   }
 
   /**
-   * Keeps those of the versions, all at or below the revision, that were the value of their key at it. `done`
-   * may be called before the return. It gets `CORRUPT`, `OVERLOADED` or an error of the view.
+   * Selects the versions that were current at the pinned revision. All `versions` must be at or below that
+   * revision. `done` may be called synchronously, and gets `CORRUPT`, `OVERLOADED` or an error from the view.
    */
   select(versions: readonly Version[], done: (error: Error | undefined, current: Version[]) => void): void {
     const revisions = new Map<ByteString, Revision | 'cut'>();
     const resolve = ({ key }: Version): void => {
       if (!revisions.has(key)) revisions.set(key, this.revisionOf(key));
     };
-    // No revision writes a key twice.
+    // Comparing revisions is enough, because no revision writes a key twice.
     const isCurrent = ({ key, modRevision, sub }: Version): boolean => {
       const found = revisions.get(key);
       return found === 'cut' ? this.deletedLater.has(versionKey(modRevision, sub)) : found === modRevision;
@@ -72,7 +78,10 @@ export class CurrentVersions {
     });
   }
 
-  /** The revision of the key's newest version or deletion at the pinned revision; 0 if it had none. */
+  /**
+   * Returns the revision of the key's newest version or deletion as of the pinned revision. Returns 0 if the
+   * store has no record of the key, and `'cut'` if the key's chain ends before reaching the pinned revision.
+   */
   private revisionOf(key: ByteString): Revision | 'cut' {
     const head = this.headOf(key);
     if (head === undefined) return 0;
@@ -95,7 +104,10 @@ export class CurrentVersions {
     return record === undefined ? undefined : decodeLive(record, liveKey(key));
   }
 
-  /** The first place at or below the pinned revision on a key's chain; revision 0 where the chain ends before. */
+  /**
+   * Follows a key's chain backwards to the first position at or below the pinned revision. The result has
+   * revision 0 if the chain ends before that.
+   */
   private walkBack(key: ByteString, from: HistoryPosition): HistoryPosition {
     let position = from;
     while (position.revision > this.revision) {
@@ -107,7 +119,10 @@ export class CurrentVersions {
     return position;
   }
 
-  /** Reads history up to the store's compacted revision: only a deletion up to there can have cut a chain. */
+  /**
+   * Scans history for deletions, up to the store's compacted revision. Later deletions cannot have cut a
+   * chain.
+   */
   private scanDeletions(done: Done): void {
     let compacted = 0;
     const failure = failureOf(() => {

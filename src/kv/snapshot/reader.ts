@@ -45,7 +45,7 @@ const pageBytesMax = 65_536;
 export class SnapshotReader {
   private readonly view: StoreView;
   private readonly limits: ChunkLimits;
-  /** Read and not yet taken, ascending. */
+  /** The records that were read but not yet taken, in ascending order. */
   private buffered: StoreRecord[] = [];
   private bufferedBytes = 0;
   private position: HistoryPosition = { revision: 0, sub: 0 };

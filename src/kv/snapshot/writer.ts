@@ -324,7 +324,10 @@ function versionAfter(
   return version;
 }
 
-/** Whether nothing is missing between the two but what may have been removed, or skipped by a raise. */
+/**
+ * Whether `here` may directly follow `position` in history. Any records missing between them must have been
+ * garbage-collected, or their revisions skipped by a raise.
+ */
 function isNext(position: HistoryPosition, here: HistoryPosition, removedThrough: Revision): boolean {
   const isSameRevision = here.revision === position.revision && position.revision !== 0;
   if (isSameRevision) {

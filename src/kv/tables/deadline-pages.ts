@@ -32,8 +32,8 @@ export interface Page {
   stored: readonly [high: number, low: number] | undefined;
 }
 
-// Part of the format. Ids are random, so a full table has about 50 leases per page. If a client fills a page
-// with chosen ids, further leases keep their deadlines in their own records.
+// The number of pages is part of the format. Ids are random, so a full table has about 50 leases per page. If
+// a client fills a page with chosen ids, further leases keep their deadlines in their own records.
 export const pageCount = 2_048;
 export const pageLeasesMax = 256;
 

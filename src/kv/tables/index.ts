@@ -37,7 +37,7 @@ export class Tables {
   readonly moments: RevisionTimeTable;
   readonly leases: LeaseTable;
   readonly configuration: ConfigurationTable;
-  /** All of them, in the order of `kinds`. */
+  /** All tables, in the order of `kinds`. */
   readonly all: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
   private readonly positions: ReadonlyMap<TableKind, number>;

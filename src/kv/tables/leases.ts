@@ -76,16 +76,19 @@ export class LeaseTable implements ReplicatedTable {
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly pages = new DeadlinePages(this.hash);
-  /** Ascending. */
+  /** The ids of all leases, in ascending order. */
   private readonly ids: LeaseId[] = [];
   /** Leases changed since the last flush, in order of first change. */
   private touched: LeaseState[] = [];
-  /** Key records attached or detached since the last flush, and whether each was stored by then. */
+  /**
+   * The key records attached or detached since the last flush, and whether each record was in the store at
+   * that flush.
+   */
   private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasThere: boolean }>();
   private touchedBytes = 0;
-  /** Sum of the estimates of all leases and keys. */
+  /** The estimated size of all leases and their keys. */
   private bytes = 0;
-  /** Never above the earliest deadline. */
+  /** A lower bound of the earliest lease deadline. */
   private deadlineBoundMs = Infinity;
 
   get size(): number {
@@ -197,7 +200,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   expire(): void {
-    // See `nextDeadlineMs`.
+    // Leases expire through their own command, so there is nothing to do here.
   }
 
   takeOperations(operations: StoreOperation[]): void {

@@ -1,6 +1,7 @@
-// Ownership of sessions and leases. The owner is the principal that created one, and no other principal may
-// use it. Those created anonymously have no owner and are open to all. So are those created before the format
-// level that introduced principals, so that clients do not lose them in the upgrade.
+// Ownership of sessions and leases. The owner is the principal that created the session or lease, and no
+// other principal may use it. A session or lease that was created anonymously has no owner, and any client
+// may use it. The same holds for one created before the format level that introduced principals, so that
+// clients keep their sessions and leases through the upgrade.
 
 import type { ByteString } from '../../base/bytes.js';
 import { kvLimits, type PrincipalName } from '../commands.js';

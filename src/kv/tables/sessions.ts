@@ -109,10 +109,10 @@ export class SessionTable implements ReplicatedTable {
   /** Sessions changed since the last flush, in order of first change. */
   private touched: Session[] = [];
   private touchedBytes = 0;
-  /** Sum of the estimates of all sessions and outcomes. */
+  /** The estimated size of all sessions and their cached results. */
   private bytes = 0;
   private openCount = 0;
-  /** Never above the earliest deadline. */
+  /** A lower bound of the earliest session deadline. */
   private deadlineBoundMs = Infinity;
 
   /** Open sessions. */
@@ -287,7 +287,10 @@ export class SessionTable implements ReplicatedTable {
     this.hash.add(high, low);
   }
 
-  /** `recordBytes` is what the session adds to the next flush if it is not yet part of it. */
+  /**
+   * Marks the session as changed. `recordBytes` is added to the size of the next flush, unless the session
+   * was already marked.
+   */
   private touch(session: Session, recordBytes: number): void {
     if (session.isTouched) {
       this.touchedBytes += storedOutcomeBytes;

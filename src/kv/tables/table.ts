@@ -17,7 +17,7 @@ export interface ReplicatedTable {
   readonly nextDeadlineMs: number | undefined;
   /** Estimated bytes of what `takeOperations` would add now. */
   readonly flushBytes: number;
-  /** Sum of the hashes (`hashTableRecord`) of its records as `takeOperations` last left them. */
+  /** The sum of the hashes (`hashTableRecord`) of the table's records, as of the last `takeOperations`. */
   readonly hash: ContentHash;
   /** Adds a record read from the store. Throws CORRUPT. */
   restore(storeKey: ByteString, record: Uint8Array): void;

@@ -1,14 +1,21 @@
-// Makes the name of a new data directory durable. A directory entry survives a power loss only once its
-// parent was synced (fsync(2)), and every directory above may be new as well.
+// Syncs the ancestors of a new data directory, so that the directory survives a power loss. A directory entry
+// is durable only after its parent directory is synced (fsync(2)), and any ancestor may also be newly
+// created.
 
 import { closeSync, fsyncSync, openSync, realpathSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 
-/** The disk failed. Other errors mean that this account may not read a directory, or that it cannot be synced. */
+/**
+ * The error codes that mean a disk failure. Other errors mean only that this user may not read a directory,
+ * or that the directory does not support syncing.
+ */
 const fatalCodes = new Set(['EIO', 'ENOSPC', 'EDQUOT']);
 
-/** Syncs the directories above `directory`, along its path as given and its real path. Throws `DISK`. */
+/**
+ * Syncs every ancestor of `directory`, along both the given path and the path with symbolic links resolved.
+ * Throws `DISK`.
+ */
 export function syncAncestors(directory: string, sync = syncDirectory): void {
   // Windows cannot sync a directory.
   if (process.platform === 'win32') return;

@@ -1,6 +1,6 @@
-// The marker file `anonymous.json`: this node admits clients without a certificate, or did on its last run.
-// It stays until everything that such clients created has ended, so a restart with other settings does not
-// forget them.
+// Manages the marker file `anonymous.json`, which records that this node admits clients without a
+// certificate, or did on its last run. The marker stays until everything that such clients created has ended,
+// so a node that restarts with other settings still knows about those clients.
 
 import type { Disk } from '../../base/env.js';
 import { writeJsonFile } from './json-file.js';

@@ -63,9 +63,10 @@ export async function lockDataDirectory(
 }
 
 /**
- * Takes the same lock without changing the data directory: LevelDB opens an empty store in `scratch`, whose LOCK
- * is a link to the real one. Resolves with `undefined` if there is no lock file or it cannot be opened for
- * writing, which fcntl requires. Rejects with `IDENTITY` when the directory is in use.
+ * Takes the same lock as `lockDataDirectory`, without changing the data directory. LevelDB opens an empty
+ * database in `scratch`, whose LOCK file is a symbolic link to the real lock file. Resolves with `undefined`
+ * if the lock file is missing or cannot be opened for writing, which fcntl requires. Rejects with `IDENTITY`
+ * if the directory is in use.
  */
 export async function lockForReading(
   dataDirectory: string,
@@ -87,8 +88,9 @@ export async function lockForReading(
 }
 
 /**
- * `undefined` if this process holds the lock already. LevelDB must not be asked then: it compares paths as
- * text, and when it does refuse, it closes the file, which drops the fcntl lock of the whole process.
+ * Takes the lock, or returns `undefined` if this process already holds it. That case must be detected without
+ * LevelDB, for two reasons. LevelDB compares paths as text, so it can miss the conflict. When it does detect
+ * the conflict, it closes the lock file, which releases the fcntl lock for the whole process.
  */
 async function takeLock(directory: string): Promise<DirectoryLock | undefined> {
   const parent = realpathSync.native(dirname(directory));
@@ -107,7 +109,10 @@ async function takeLock(directory: string): Promise<DirectoryLock | undefined> {
   }
 }
 
-/** Finds holders that `heldDirectories` cannot: worker threads, other copies of this module, bind mounts. */
+/**
+ * Whether this process has the file open. This finds lock holders that `heldDirectories` misses: worker
+ * threads, other copies of this module, and holders that use a bind mount.
+ */
 function isOpenInProcess(path: string): boolean {
   const file = statSync(path, { bigint: true, throwIfNoEntry: false });
   if (file === undefined || !existsSync(descriptorDirectory)) return false;
@@ -116,7 +121,7 @@ function isOpenInProcess(path: string): boolean {
       const { dev, ino } = fstatSync(Number(descriptor), { bigint: true });
       return dev === file.dev && ino === file.ino;
     } catch {
-      // Closed since it was listed.
+      // The descriptor was closed after it was listed.
       return false;
     }
   });

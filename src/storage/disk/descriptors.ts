@@ -121,7 +121,7 @@ export class Descriptors {
     begin(ended);
   }
 
-  /** Like `wait`, for promises. */
+  /** Like `retry`, for promises. */
   retryAsync<T>(action: string, begin: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.retry<T | undefined>(

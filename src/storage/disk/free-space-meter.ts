@@ -1,6 +1,6 @@
 // Measures the free space of a file system. statfs counts blocks in units of `frsize`, which Node 20 does not
-// expose (nodejs/node#62277). `bsize` is the same on most file systems, but on Docker Desktop mounts it is the
-// transfer size, 256 times as large.
+// expose (nodejs/node#62277). On most file systems `bsize` equals `frsize`, but on Docker Desktop mounts
+// `bsize` is the transfer size, which is 256 times as large.
 
 import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
@@ -15,7 +15,7 @@ export interface FileSystemStats {
 /** The system calls used here. Tests replace them. */
 export interface FileSystemCalls {
   statfs(path: string): Promise<FileSystemStats>;
-  /** `frsize` from another source; `undefined` if there is none. */
+  /** Gets `frsize` without Node's statfs. Resolves with `undefined` if the value is unavailable. */
   fragmentBytes(path: string): Promise<number | undefined>;
 }
 
@@ -28,7 +28,8 @@ export const systemCalls: FileSystemCalls = {
   statfs: (path) => statfs(path),
   fragmentBytes: (path) =>
     new Promise((resolve) => {
-      // Elsewhere `bsize` is the unit of the counts, and `stat` has other options.
+      // On other platforms `bsize` is already the unit of the block counts, and `stat` takes different
+      // options.
       if (process.platform !== 'linux') return resolve(undefined);
       execFile('stat', ['-f', '-c', '%S', '--', path], { timeout: statTimeoutMs }, (error, output) => {
         resolve(error === null && Number(output) > 0 ? Number(output) : undefined);
@@ -46,7 +47,7 @@ export class FreeSpaceMeter {
     this.calls = calls;
   }
 
-  /** Bytes that this account can still write. Rejects with the error of statfs. */
+  /** Returns the number of bytes that this user can still write. Rejects with the statfs error. */
   async measure(): Promise<number> {
     const stats = await this.calls.statfs(this.path);
     return stats.bavail * (await this.unitBytes(stats));
@@ -55,7 +56,8 @@ export class FreeSpaceMeter {
   private async unitBytes({ type, bsize, frsize = 0 }: FileSystemStats): Promise<number> {
     if (frsize > 0) return frsize;
     if (bsize <= usualBlockBytes) return bsize;
-    // A large `bsize` may be right, as on ZFS and NFS. Asked once: it starts a process.
+    // A large `bsize` may be correct, as on ZFS and NFS, so look up `frsize`. The result is cached, because
+    // the lookup starts a process.
     this.fragmentBytes ??= this.calls.fragmentBytes(this.path).catch(() => undefined);
     return (await this.fragmentBytes) ?? (sharedMountTypes.has(type) ? usualBlockBytes : bsize);
   }

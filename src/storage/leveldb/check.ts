@@ -18,9 +18,9 @@ const tablesAtOnce = 4;
 const batchHeaderBytes = 12;
 
 /**
- * Bytes of history tables whose data blocks are verified before a store opens. History is most of a store, so
- * this bounds the time of a start. The scrub verifies the rest; until then a version is protected by its own
- * check (kv/records/version-record.ts).
+ * How many bytes of history tables have their data blocks verified before a store opens. History is most of a
+ * store, so this limit bounds the startup time. The scrub (scrub.ts) verifies the remaining tables later.
+ * Until then, each version is protected by its own checksum (kv/records/version-record.ts).
  */
 export const historyCheckBytesMax = 64 * 1024 * 1024;
 

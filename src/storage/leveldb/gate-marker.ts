@@ -1,7 +1,8 @@
-// The file `GATED` in a store: proof that only software which keeps snapshots and writes apart
-// (snapshot-gate.ts) has ever written to it. Every opening of a LevelDB database creates a manifest with a
-// higher number, and the marker names the manifest of the last opening by such software. An older release
-// leaves the marker alone, so after a rollback the two differ. A lost or torn marker costs one needless rebuild.
+// Manages the marker file `GATED`, which proves that a store was only ever written by releases that use the
+// snapshot gate (snapshot-gate.ts). Each time LevelDB opens a database, it creates a manifest with a higher
+// number. The marker holds the name of the manifest created when such a release last opened the store. An
+// older release does not update the marker, so after a downgrade the marker no longer names the current
+// manifest. A lost or torn marker only causes one unnecessary rebuild of the store.
 
 import { constants, existsSync } from 'node:fs';
 import { open, readFile } from 'node:fs/promises';
@@ -9,7 +10,10 @@ import { join } from 'node:path';
 
 const markerName = 'GATED';
 
-/** Call before LevelDB opens the directory. True for a store that does not exist yet. */
+/**
+ * Whether only releases with the snapshot gate have opened the store. Returns true for a store that does not
+ * exist yet. Call this before LevelDB opens the directory.
+ */
 export async function wasAlwaysGated(directory: string): Promise<boolean> {
   const current = join(directory, 'CURRENT');
   const marker = join(directory, markerName);
@@ -20,7 +24,8 @@ export async function wasAlwaysGated(directory: string): Promise<boolean> {
 /** Call right after LevelDB has opened a store for which `wasAlwaysGated` was true. */
 export async function renewGateMarker(directory: string): Promise<void> {
   const manifest = await readFile(join(directory, 'CURRENT'));
-  // Overwritten in place, which needs no new block on a full disk. Manifest names never get shorter.
+  // Overwrite the marker in place, which needs no new block and so works on a full disk. Truncation is
+  // unnecessary, because manifest names never get shorter.
   const file = await open(join(directory, markerName), constants.O_WRONLY | constants.O_CREAT, 0o600);
   try {
     await file.writeFile(manifest);

@@ -1,5 +1,6 @@
-// The calls into one LevelDB database that take a snapshot or overwrite a key. All of them pass through the
-// database's `SnapshotGate`; no other code may open an iterator or call `getMany` on a database in use.
+// Wraps the LevelDB calls that take a snapshot or overwrite a key, so that they all pass through the
+// database's `SnapshotGate`. No other code may open an iterator or call `getMany` on a database that is in
+// use.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
@@ -9,8 +10,8 @@ import { SnapshotGate, SnapshotRule } from './snapshot-gate.js';
 /** Records requested from LevelDB in one call. */
 const readAheadRecords = 1_000;
 /**
- * Bytes that LevelDB reads in one call if the range has no `bytesMax`. With its default of 16 KB, a page would
- * wait for a thread and for the event loop many times.
+ * The bytes that LevelDB reads in one call if the range has no `bytesMax`. With LevelDB's default of 16 KB,
+ * one page would take many calls, each of which waits for a pool thread and for the event loop.
  */
 const readAheadBytes = 262_144;
 
@@ -47,7 +48,7 @@ export class GatedDatabase {
     }
   }
 
-  /** `read` must have closed its snapshot when it settles. */
+  /** Runs `read` through the gate. `read` must close its snapshot before its promise settles. */
   private async withSnapshot<T>(read: () => Promise<T>): Promise<T> {
     const release = await new Promise<() => void>((admitted) => this.gate.read(admitted));
     try {

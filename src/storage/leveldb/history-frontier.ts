@@ -1,14 +1,16 @@
-// The highest key that a history database has ever held. A key above it has no older version in LevelDB, so
-// it may be written while snapshots are open (snapshot-gate.ts). Keys at or below it are written again after
-// a crash, and after a partly received Raft snapshot was cut back.
+// Tracks the frontier of a history database: the highest key that the database has ever held. A key above the
+// frontier has no older version in LevelDB, so it may be written while LevelDB snapshots are open
+// (snapshot-gate.ts). Keys at or below the frontier are rewritten after a crash, and after a partly received
+// Raft snapshot was truncated.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';
 import { borrowKey, type Database } from './batch.js';
 
 /**
- * Holds the frontier once the record there was deleted: its tombstone stays in LevelDB, where no read shows
- * it. Sorts before all history, so that it does not make new tables overlap.
+ * The key under which the frontier is saved when the highest history record is deleted. That record's
+ * tombstone stays in LevelDB, but reads cannot see it. This key sorts before all history keys, so it does not
+ * make new tables overlap.
  */
 const frontierKey = 'V';
 
@@ -19,7 +21,10 @@ export class HistoryFrontier {
     this.highest = highest;
   }
 
-  /** Opens an iterator outside the gate: call it before the first write. */
+  /**
+   * Reads the frontier from the database. This opens an iterator without the snapshot gate, so call it before
+   * the first write.
+   */
   static async read(history: Database): Promise<HistoryFrontier> {
     const [last] = await history.keys({ reverse: true, limit: 1 }).all();
     const visible = last === undefined ? '' : toByteString(last);
@@ -27,14 +32,20 @@ export class HistoryFrontier {
     return new HistoryFrontier(visible > deleted ? visible : deleted);
   }
 
-  /** Notes a put. Returns true if the database has never held the key. */
+  /**
+   * Records a put of `key`. Returns true if the key is above the frontier, so that the database has never
+   * held it.
+   */
   advance(key: ByteString): boolean {
     if (key <= this.highest) return false;
     this.highest = key;
     return true;
   }
 
-  /** Notes a deletion. Returns a record that must be written in the same batch, if one is needed. */
+  /**
+   * Records a deletion of `key`. If the key is at or above the frontier, returns an operation that saves the
+   * frontier and must be written in the same batch.
+   */
   recordOfDeletion(key: ByteString): StoreOperation | undefined {
     if (key < this.highest) return undefined;
     this.highest = key;

@@ -6,7 +6,7 @@ import { crc32c, unmask } from './bytes.js';
 
 const blockBytes = 32_768;
 const headerBytes = 7;
-/** Blocks read and checked in one go: about a millisecond. */
+/** The number of blocks that are read and checked at a time, which takes about a millisecond. */
 const blocksPerRead = 8;
 
 type LogRecord =

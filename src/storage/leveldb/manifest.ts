@@ -1,5 +1,6 @@
-// Reads which tables and logs a LevelDB directory uses. Safe while LevelDB appends to the manifest: an
-// unfinished last record is ignored. Source: LevelDB's db/version_edit.cc.
+// Reads the manifest of a LevelDB directory, which lists the tables and logs in use. Reading is safe while
+// LevelDB appends to the manifest, because an unfinished last record is ignored. Source: LevelDB's
+// db/version_edit.cc.
 
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -11,9 +12,9 @@ import { readRecords } from './log-records.js';
 export interface Manifest {
   /** Logs with lower numbers are already in the tables. */
   readonly firstLog: number;
-  /** Operations through this one are in the tables or in the logs. */
+  /** All operations through this sequence number are in the tables or in the logs. */
   readonly lastSequence: number;
-  /** Bytes of each table in use, by number. */
+  /** The size in bytes of each table in use, keyed by table number. */
   readonly tables: ReadonlyMap<number, number>;
 }
 

@@ -1,6 +1,7 @@
-// Returns the disk space of deleted records to the file system. LevelDB frees it only when it compacts their
-// tables for other reasons, which for old history may be never. Opens no snapshot or iterator: `getSync`,
-// `approximateSize` and `compactRange` take none, so all of this may run beside a batch.
+// Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
+// LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
+// history. This code may run concurrently with a batch, because `getSync`, `approximateSize` and
+// `compactRange` open no snapshot or iterator.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
@@ -12,7 +13,7 @@ type Compactable = Database & {
   approximateSize(first: Buffer, last: Buffer): Promise<number>;
 };
 
-/** Deleted history that is still on disk. Both keys are inclusive. */
+/** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
 interface Garbage {
   readonly records: number;
   readonly bytes: number;
@@ -20,27 +21,45 @@ interface Garbage {
   readonly last: ByteString;
 }
 
-/** This many deleted records are compacted whatever their size: their tombstones slow down reads. */
+/**
+ * Once this many records are deleted, they are compacted regardless of their size, because their tombstones
+ * slow down reads.
+ */
 const garbageRecordsMax = 200_000;
-/** Fewer records are compacted when they hold this many bytes … */
+/**
+ * Fewer deleted records are compacted only if they hold at least this many bytes and also meet
+ * `garbageShareMin`.
+ */
 const garbageBytesMin = 8 * mebibyte;
-/** … and this share of their key range, which bounds the live data that is rewritten per freed byte. */
+/**
+ * The minimum share of their key range that the deleted bytes must make up. It bounds the live data that is
+ * rewritten per freed byte.
+ */
 const garbageShareMin = 0.2;
 
-/** The first records of a batch are measured exactly, up to either of these limits. */
+/**
+ * The sizes of a batch's first deleted records are measured exactly, until either of these two limits is
+ * reached.
+ */
 const exactRecordsMax = 256;
 const exactBytesMax = mebibyte;
-/** After them, one record in this many is measured. A prime, so that it meets every phase of a short cycle. */
+/**
+ * Beyond those limits, one record in this many is measured. The number is prime, so that the samples cover
+ * every position of a short repeating pattern of sizes.
+ */
 const sampleInterval = 31;
 
 /**
- * A compaction deletes its input only after it has written its output, and closing the database waits for it.
- * Compacting in slices bounds both the extra space and the wait.
+ * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
+ * closing the database waits for a running compaction. Slices bound both the extra disk space and that wait.
  */
 const sliceBytesMax = 16 * mebibyte;
-/** A sweep may free nothing, so it starts only where it cannot fill the disk. */
+/**
+ * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
+ * starts only if it cannot fill the disk.
+ */
 const sweepFreeBytesMin = 4 * sliceBytesMax;
-/** Slices are cut on this many leading bytes of the keys. */
+/** The search for a slice boundary uses only this many leading bytes of each key. */
 const keyWidthBytes = 128;
 const afterAllKeys = '\xff';
 
@@ -54,7 +73,10 @@ export class Reclaimer {
   private running: Promise<void> | undefined;
   private isCheckDue = false;
   private isUrgent = false;
-  /** Databases to compact whole on a low disk. What an earlier process deleted is unknown, so both at first. */
+  /**
+   * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
+   * deletions of an earlier process are unknown.
+   */
   private readonly unswept: Set<Compactable>;
   private maySweep = false;
 
@@ -64,7 +86,10 @@ export class Reclaimer {
     this.unswept = new Set([this.history, this.main]);
   }
 
-  /** Call before the deletion of this history record is written: its size is read from the database. */
+  /**
+   * Records that a history record will be deleted. Call this before the deletion is written, because the
+   * record's size is read from the database.
+   */
   noteDeletion(key: ByteString): void {
     const { records = 0, bytes = 0 } = this.staged ?? {};
     const isExact = records < exactRecordsMax && bytes < exactBytesMax;
@@ -74,17 +99,21 @@ export class Reclaimer {
     this.staged = merged(this.staged, { records: 1, bytes: this.sampleBytes, first: key, last: key });
   }
 
-  /** The deletions noted so far are durable. Compacts in the background if that is worth it. */
+  /**
+   * Call this when the recorded deletions are durable. Starts a background compaction if enough garbage has
+   * accumulated.
+   */
   deletionsWritten(): void {
     if (this.staged === undefined) return;
     this.garbage = merged(this.garbage, this.staged);
     this.staged = undefined;
-    // The records that referred to this history were deleted as well.
+    // The main database now has garbage too, because the records that referred to this history were also
+    // deleted.
     this.unswept.add(this.main);
     this.start();
   }
 
-  /** The disk is low: compacts whatever was deleted, however little. */
+  /** Call this when disk space is low. Compacts all deleted records, however small the gain. */
   reclaimNow(freeBytes: number): void {
     this.isUrgent = true;
     this.maySweep = freeBytes >= sweepFreeBytesMin;
@@ -99,7 +128,7 @@ export class Reclaimer {
   private start(): void {
     this.isCheckDue = true;
     this.running ??= this.reclaim()
-      // Nothing is lost: the database was closed, or its next write reports the error.
+      // The error can be ignored: either the database was closed, or its next write reports the same failure.
       .catch(() => undefined)
       .then(() => {
         this.running = undefined;
@@ -112,7 +141,7 @@ export class Reclaimer {
     this.isCheckDue = false;
     this.isUrgent = false;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
-      // More may have been deleted during the check.
+      // More records may have been deleted while `isWorthCompacting` ran.
       const { first, last } = this.garbage ?? garbage;
       this.garbage = undefined;
       await compactInSlices(this.history, first, last);
@@ -142,7 +171,8 @@ function merged(a: Garbage | undefined, b: Garbage): Garbage {
 }
 
 async function compactInSlices(database: Compactable, first: ByteString, last: ByteString): Promise<void> {
-  // A range without keys only flushes the memtable. LevelDB chooses the levels to compact before it flushes.
+  // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
+  // LevelDB chooses the levels to compact before it flushes.
   await database.compactRange(bytesOf(afterAllKeys), bytesOf(afterAllKeys));
   for (let start = first; ;) {
     const end = await endOfSlice(database, start, last);
@@ -152,7 +182,10 @@ async function compactInSlices(database: Compactable, first: ByteString, last: B
   }
 }
 
-/** Bisects for a key after `start` and up to `last` that ends a slice of about `sliceBytesMax`. */
+/**
+ * Finds the end key of a slice of about `sliceBytesMax` by binary search. The key is after `start` and at
+ * most `last`.
+ */
 async function endOfSlice(database: Compactable, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
     database.approximateSize(bytesOf(start), bytesOf(end));

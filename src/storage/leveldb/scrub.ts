@@ -1,6 +1,6 @@
-// Verifies the files of a store while LevelDB has it open. Reads them directly, so it needs no snapshot and
-// never holds up a write. Tables are immutable, but a compaction may delete one at any time: a finding counts
-// only if the manifest still lists the file afterwards.
+// The scrub verifies the files of a store while LevelDB has the store open. It reads the files directly, so
+// it needs no snapshot and never delays a write. Tables are immutable, but a compaction may delete a table at
+// any time. A problem is therefore reported only if the manifest still lists the file after the check.
 
 import { join } from 'node:path';
 import { checkLogs, checkTable } from './check.js';
@@ -11,8 +11,8 @@ import type { TableCheckOptions } from './tables.js';
 const databases = ['.', 'history'];
 
 /**
- * Describes the first corruption in the store; `undefined` if there is none. Rejects with what `pace` throws,
- * and with errors of the system that say nothing about the files, such as EMFILE.
+ * Describes the first corruption in the store, or returns `undefined` if there is none. Rejects with any
+ * error that `pace` throws, and with system errors that do not indicate corruption, such as EMFILE.
  */
 export async function scrubStore(
   directory: string,
@@ -27,7 +27,8 @@ export async function scrubStore(
 
 async function scrubDatabase(directory: string, options: TableCheckOptions): Promise<string | undefined> {
   const verified = new Set<number>();
-  // The second pass finds the data that compactions moved. Under load there would be no end to more passes.
+  // A second pass checks the data that compactions moved during the first. There is no third pass, because
+  // under load compactions never stop.
   for (let pass = 0, hasMoved = true; pass < 2 && hasMoved; pass++) {
     hasMoved = false;
     let manifest = await readManifest(directory);
@@ -47,7 +48,11 @@ async function scrubDatabase(directory: string, options: TableCheckOptions): Pro
   return await checkLiveLogs(directory);
 }
 
-/** LevelDB reads its logs only at the next start, and deletes one after it has written its table. */
+/**
+ * Checks the logs of an open database, which LevelDB itself reads only at the next start. LevelDB deletes a
+ * log once its contents are in a table, so a problem is ignored if the set of live logs changed during the
+ * check.
+ */
 async function checkLiveLogs(directory: string): Promise<string | undefined> {
   const before: Manifest | string = await readManifest(directory);
   if (typeof before === 'string') return before;
@@ -60,7 +65,10 @@ async function checkLiveLogs(directory: string): Promise<string | undefined> {
   return typeof after === 'string' || after.firstLog === before.firstLog ? problem : undefined;
 }
 
-/** A sector that cannot be read is lost data, and would end the process where LevelDB has it mapped. */
+/**
+ * Reports EIO as corruption, and rethrows other errors. An unreadable sector is lost data, and would crash
+ * the process if LevelDB read it through a memory mapping.
+ */
 function unreadable(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== 'EIO') throw error;

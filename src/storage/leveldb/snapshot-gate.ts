@@ -1,12 +1,12 @@
-// Keeps LevelDB snapshots and writes apart, which makes google/leveldb#320 unreachable. In LevelDB 1.20, a
-// compaction that starts while a snapshot is open keeps every version of a key written since the snapshot. It
-// may split them over two tables, and a later compaction may move the newer one down alone. Reads then return
-// the older version, or a deleted key. If no write happens while a snapshot is open, each compaction keeps one
-// version per key and there is nothing to split.
+// Ensures that no write runs while a LevelDB snapshot is open, which avoids the bug google/leveldb#320. In
+// LevelDB 1.20, a compaction that starts while a snapshot is open keeps every version of a key written since
+// the snapshot. The compaction may split those versions over two tables, and a later compaction may move only
+// the newer version to a deeper level. Reads then return the older version, or a deleted key. If no write
+// happens while a snapshot is open, each compaction keeps one version per key and there is nothing to split.
 //
 // In classic-level, iterators, `getMany`, `get`, `has`, `hasMany` and `clear` take a snapshot when they are
-// called. `getSync`, `compactRange` and `approximateSize` take none. This file has no IO: the simulator's store
-// uses it too.
+// called. `getSync`, `compactRange` and `approximateSize` take none. This file does no IO, so the simulator's
+// store can use it too.
 
 import { assert } from '../../base/assert.js';
 
@@ -14,15 +14,18 @@ import { assert } from '../../base/assert.js';
 export type Admitted = (release: () => void) => void;
 
 /**
- * A readers-writer lock for one database, in arrival order: a read waits for at most one write, and a write
- * only for the reads that were requested before it. The queue is bounded by the callers' pending reads.
+ * A readers-writer lock for one database that admits operations in arrival order. A read waits for at most
+ * one write, and a write waits only for the reads that were requested before it. The queue is bounded by the
+ * callers' pending reads.
  */
 export class SnapshotGate {
   private readonly queue: { readonly isWrite: boolean; readonly start: Admitted }[] = [];
   private readers = 0;
   private isWriting = false;
 
-  /** Starts a read that takes a snapshot: at once, unless a write is running or waiting. */
+  /**
+   * Starts a read that takes a snapshot. The read starts immediately, unless a write is running or waiting.
+   */
   read(start: Admitted): void {
     this.queue.push({ isWrite: false, start });
     this.admit();
@@ -52,8 +55,9 @@ export class SnapshotGate {
 }
 
 /**
- * Asserts the rule at the calls into one database, independently of the gate. Writes that only add keys the
- * database has never held are exempt: such a key has a single version.
+ * Asserts that no write overlaps an open snapshot. It observes the calls into one database, independently of
+ * the gate. Writes that only add keys which the database has never held are exempt, because such a key has a
+ * single version.
  */
 export class SnapshotRule {
   private openSnapshots = 0;

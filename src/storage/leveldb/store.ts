@@ -291,7 +291,8 @@ export class LevelStore implements OpenStore {
   }
 
   private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
-    // In this order: the history that is read afterwards has every version that a main record refers to.
+    // Read the main database first. The history read afterwards then contains every version that a main
+    // record refers to.
     const others = await this.gated.main.getMany(keys.filter((key) => !isOfHistory(key)));
     if (others.length === keys.length) return others;
     const versions = await this.gated.history.getMany(keys.filter(isOfHistory));

@@ -9,11 +9,14 @@ import { crc32c, FieldReader, unmask } from './bytes.js';
 /** Two padded block handles (offset and length), then an eight-byte magic number. */
 const footerBytes = 48;
 const magic = 0xdb47_7524_8b80_fb57n;
-/** After each block: whether it is compressed, and its checksum. */
+/** The size of the trailer after each block, which holds the compression type and the checksum. */
 const trailerBytes = 5;
 /** Bytes per read. Verifying this much takes about a millisecond. */
 const runBytesMax = 262_144;
-/** After each key: the kind of the operation that wrote it, then its sequence number. */
+/**
+ * The size of the suffix after each key, which holds the kind and sequence number of the operation that wrote
+ * the key.
+ */
 const keySuffixBytes = 8;
 const kindDeletion = 0;
 const uncompressed = 0;
@@ -26,13 +29,22 @@ interface BlockHandle {
 export interface TableCheckOptions {
   /** Verifies only the index, the metaindex and the filter. Default false. */
   readonly skipsData?: boolean;
-  /** Describes what is wrong with a record whose block has the right checksum. */
+  /**
+   * An optional check for each record in a block with a valid checksum. Returns a description of the problem,
+   * if there is one.
+   */
   readonly problemOfRecord?: (key: ByteString, value: Uint8Array) => string | undefined;
-  /** Awaited after each run of blocks, with its size and the time that verifying it held the event loop. */
+  /**
+   * Awaited after each run of adjacent blocks. It receives the size of the run, and how long its verification
+   * blocked the event loop.
+   */
   readonly pace?: (bytes: number, busyMs: number) => Promise<void>;
 }
 
-/** Describes the first corruption in the table; `undefined` if there is none. `bytes`: the size of the file. */
+/**
+ * Describes the first corruption in the table, or returns `undefined` if there is none. `bytes` is the size
+ * of the file.
+ */
 export async function checkBlocks(
   path: string,
   bytes: number,
@@ -148,7 +160,8 @@ function findInBlock(
   visit: (key: ByteString, value: Buffer) => string | undefined,
 ): string | undefined {
   const bytes = block.length - trailerBytes;
-  // Stores are written without compression. Of a block that another tool compressed, only the checksum counts.
+  // kvorum writes stores without compression. If another tool compressed this block, only its checksum is
+  // verified.
   if (block[bytes] !== uncompressed) return undefined;
   const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
   if (end < 0) return malformedBlock;

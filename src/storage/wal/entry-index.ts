@@ -151,8 +151,8 @@ export class WalIndex {
   }
 
   /**
-   * The lowest index such that the entries from it to the last take at most about `bytesMax`; lastIndex + 1
-   * if none.
+   * Returns the lowest index such that the entries from that index to the end of the log take at most about
+   * `bytesMax`. Returns lastIndex + 1 if no entry fits.
    */
   recentFrom(bytesMax: number): LogIndex {
     let from = this.lastIndex + 1;

@@ -237,8 +237,8 @@ export class SegmentPool {
       this.options.onFailure(error);
       return;
     }
-    // Either a spare has arrived, or the file system needs space to overwrite and has gained that of the
-    // failed spare.
+    // Retry at once if a spare is available. Either a new spare has arrived, or this file system needs free
+    // space to overwrite a file and has just regained the space of the spare that failed.
     if (this.spares.count > 0) {
       this.fill();
       return;

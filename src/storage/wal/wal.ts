@@ -138,7 +138,10 @@ export class Wal {
   private readonly options: WalOptions;
   private readonly index: WalIndex;
   private readonly writer: WalWriter;
-  /** Appended, not yet being written. Bounded by the core's limits of uncommitted and in-flight bytes. */
+  /**
+   * The writes that were appended but are not being written yet. The Raft core's limits on uncommitted and
+   * in-flight bytes bound this queue.
+   */
   private readonly waiting: QueuedWrite[] = [];
   /** The newest commit index known; may be above what is written. */
   private knownCommitIndex: LogIndex;
@@ -246,8 +249,9 @@ export class Wal {
   }
 
   /**
-   * The largest index whose `truncatePrefix` frees whole segments and leaves at least `bytesToKeep` of the
-   * log on the disk; `undefined` when there is none. It may be above what may be truncated now.
+   * Returns the largest index for which `truncatePrefix` would free whole segments and leave at least
+   * `bytesToKeep` of the log on disk, or `undefined` if there is none. The caller must still check that the
+   * log may be truncated that far.
    */
   sealedThrough(bytesToKeep: number): LogIndex | undefined {
     const index = this.writer.sealed.throughFor(this.logBytes - bytesToKeep);

@@ -144,7 +144,8 @@ export class WalWriter {
     const freeBytes = active.capacityBytes - this.offset - startBytes - 2 * commitFrameBytes;
     const count = countFitting(waiting, freeBytes, isFresh);
     if (count === undefined) {
-      // A seal promises that the next segment exists, so that its loss can be detected.
+      // Seal only when the next segment is ready. A seal promises that the next segment exists, which lets
+      // recovery detect a lost segment.
       if (!this.pool.hasReady) return false;
       this.seal(active);
       return true;

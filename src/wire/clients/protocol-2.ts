@@ -1,6 +1,6 @@
-// Rejects clients of protocol 2 (release a046669) in a way that reaches their callers. Those clients retry
-// any failed handshake until the call times out, but report an error response at once. So the node completes
-// the handshake and responds to every request with an error. No request is executed.
+// Rejects clients of the legacy protocol 2 (release a046669) so that the application sees the reason. Those
+// clients retry any failed handshake until the call times out, but report an error response at once. The node
+// therefore completes the handshake and responds to every request with an error. No request is executed.
 
 import { KvorumError } from '../../base/errors.js';
 import { packMessages, unpackArray } from '../codec.js';
@@ -12,9 +12,12 @@ const requestFrames = { hello: 1, get: 3, cancel: 7, ping: 8 } as const;
 const responseFrames = { hello: 1, error: 3, pong: 9 } as const;
 const outcomeNone = 0;
 const getKeyPosition = 7;
-/** A handshake of protocol 2 holds the version and a cluster id. */
+/** The size limit of a protocol 2 hello, which holds only the version and a cluster id. */
 const helloBytesMax = 128;
-/** The requests that such a client has in flight by default. It bounds the work that one message causes. */
+/**
+ * The default limit of in-flight requests in a protocol 2 client. Further requests in a message are ignored,
+ * which bounds the work per message.
+ */
 const requestsMax = 4_096;
 /** Stands in for the ids of the node and the cluster. */
 const placeholderId = 'incompatible';
@@ -44,7 +47,7 @@ export function isProtocol2Hello(message: Uint8Array): boolean {
   }
 }
 
-/** The messages that respond to `message`. Throws `PROTOCOL` if it is malformed. */
+/** Returns the responses to a protocol 2 message. Throws `PROTOCOL` if the message is malformed. */
 export function rejectProtocol2(message: Uint8Array): Uint8Array[] {
   const responses = unpackArray(message)
     .slice(0, requestsMax)
@@ -60,7 +63,8 @@ function responseTo(frame: WireArray, requestId: number): WireFrame {
   if (frame[0] === requestFrames.ping) return [responseFrames.pong, requestId];
   if (frame[0] === requestFrames.hello) {
     const clusterId = typeof frame[2] === 'string' ? frame[2] : placeholderId;
-    // The node names itself as the leader, in term 0, or the client would hold its requests back.
+    // The node claims to be the leader, in term 0, because the client sends no requests until it knows a
+    // leader.
     return [responseFrames.hello, version, clusterId, placeholderId, [], placeholderId, 0, 0];
   }
   return [
@@ -72,7 +76,10 @@ function responseTo(frame: WireArray, requestId: number): WireFrame {
   ];
 }
 
-/** `connect` reads the key 0x00, and turns every error but ABORTED into a retryable one with its own message. */
+/**
+ * Whether the frame is the read of key 0x00 that the legacy client's `connect` sends. `connect` replaces
+ * every error except ABORTED with its own retryable error, so this read must fail with ABORTED.
+ */
 function isConnectProbe(frame: WireArray): boolean {
   const key = frame[getKeyPosition];
   return frame[0] === requestFrames.get && key instanceof Uint8Array && key.length === 1 && key[0] === 0;

@@ -61,7 +61,10 @@ const serverHello = hello(
   {
     /** The clusters that this one was restored from. A client of one of them resets its state. */
     earlierIds: arrayOf(clusterId, fieldLimits.earlierClustersMax),
-    /** Sent with `earlierIds`, as applied on this node. It orders two restores of the same cluster. */
+    /**
+     * The compacted revision on this node, sent together with `earlierIds`. A client uses it to determine
+     * which of two restores of the same cluster is newer.
+     */
     compactedRevision: optional(count),
   },
 );
@@ -102,7 +105,7 @@ const slotOfSession = {
   ),
 };
 
-/** The response to a write with the code OK or CONFLICT. Other codes are sent as `ErrorResponse`. */
+/** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
 const written = withFastPath(
   extended(
     frame(4, 'written', {
@@ -169,7 +172,7 @@ const counted = frame(7, 'counted', { requestId, revision: count, count });
 export type CountResponse = FrameOf<typeof counted>;
 
 const status = extended(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
-  /** Only for clients that know `healthLevel`. */
+  /** Sent only to clients that support the format level `healthLevel`. */
   health: nested(nodeHealth),
 });
 export type StatusResponse = FrameOf<typeof status>;
@@ -276,7 +279,7 @@ const leaseFields = {
   ttlMs: count,
   /** The remaining TTL unless the lease is renewed, as applied on the responding node. */
   remainingMs: count,
-  /** How many keys it has. */
+  /** The number of keys attached to the lease. */
   keyCount: count,
 };
 export type LeaseSummary = ValuesOf<typeof leaseFields>;

@@ -1,6 +1,6 @@
-// The stream that asks a node to scrub its data and reports the progress. It is a stream rather than a request
-// because a node that does not know a topic responds with `UNSUPPORTED`, whereas an unknown frame would close
-// the connection. Its argument is empty.
+// Declares the stream that asks a node to scrub its data (verify it on disk) and reports the progress. A
+// stream is used instead of a request because an older node responds to an unknown stream topic with
+// `UNSUPPORTED`, but closes the connection on an unknown frame. The stream's argument is empty.
 
 import { packValue, unpackArray } from '../codec.js';
 import { count, text, enumOf } from '../fields.js';
@@ -12,10 +12,10 @@ export const scrubTopic = 'scrub';
 const problemLengthMax = 1_000;
 
 const scrubReport = frame(1, 'scrub', {
-  /** `waiting`: for a scrub that began before the request. `intact` and `corrupt` end the stream. */
+  /** `waiting` means that an earlier scrub must finish first. `intact` and `corrupt` end the stream. */
   state: enumOf({ waiting: 0, running: 1, intact: 2, corrupt: 3 }),
   verifiedBytes: count,
-  /** What is corrupt, with its file; empty in every other state. */
+  /** In state `corrupt`, describes the corruption and names the file. Empty in every other state. */
   problem: text(problemLengthMax),
 });
 export type ScrubReport = Omit<FrameOf<typeof scrubReport>, 'kind'>;

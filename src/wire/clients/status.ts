@@ -73,7 +73,7 @@ export type NodeStatus = ValuesOf<typeof statusFields>;
 
 export const nodeStatus = row('', statusFields);
 
-/** Clients whose software knows this format level can read the health that follows a status. */
+/** Clients that support this format level can decode the health fields at the end of a status response. */
 export const healthLevel = 7;
 
 const healthFields = {
@@ -82,15 +82,20 @@ const healthFields = {
    * now.
    */
   members: listOf(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
-  /** Nodes in the cluster file of a restore that have not joined; known to the node that restored. */
+  /**
+   * The nodes that are listed in the cluster file of a restore but have not joined yet. The node that
+   * restored the backup reports them.
+   */
   notJoined: arrayOf(nodeId, fieldLimits.membersMax),
   /** The node knows a leader, and a majority of the voters is available. */
   hasQuorum: boolean,
   /** How many more voters can fail before the quorum is lost. */
   failuresTolerated: count,
-  /** `undefined` until the disk has reported it. */
+  /** The free disk space; `undefined` until it has been measured. */
   diskFreeBytes: optional(count),
-  /** Why the node, as the leader, rejects writes that add data; `undefined` when it has space. */
+  /**
+   * The reason why this node, as leader, rejects writes that add data; `undefined` if it has enough space.
+   */
   spaceShortage: optional(message),
   /** Writes rejected with `NO_SPACE` and with `OVERLOADED` since the node started or installed a snapshot. */
   refusedNoSpace: count,

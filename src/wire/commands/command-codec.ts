@@ -210,7 +210,7 @@ export function checkCommand(
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`${bytes[operation]} is not the number of an operation`);
   if (found.isBySlot) {
-    // `apply` checks whether the slot exists.
+    // The state machine checks whether the slot exists when it applies the command.
     checkUint(bytes, at + epochIndexAt, 'the index of the epoch');
     checkUint(bytes, at + sequenceAt, 'the sequence of a command by slot', 2);
   } else {

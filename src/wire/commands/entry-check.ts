@@ -59,7 +59,8 @@ function checkCommandLevel(
   if (level > entryLevel) {
     malformed(`${kind} belongs to format level ${level}, its entry to ${entryLevel}`, start);
   }
-  // The target level must equal the entry's, or `apply` would move to a level that was not checked here.
+  // The target level must equal the entry's level. Otherwise applying the entry would upgrade to a level that
+  // was not checked here.
   if (kind === 'raiseFormat' && raisedLevelAt(payload, start) !== entryLevel) {
     malformed('raiseFormat and its entry have different format levels', start);
   }

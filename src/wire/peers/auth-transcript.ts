@@ -1,6 +1,6 @@
-// Builds the transcript that members authenticate in their handshake: both hellos, both instance ids from the
-// bootstrap record, and the proving side. A proof is therefore not valid for another direction, link, pair of
-// nodes or claim.
+// Builds the transcript that members authenticate in their handshake. It contains both hellos, both instance
+// ids from the bootstrap record, and the side that gives the proof. A proof therefore cannot be reused for
+// another direction, link, pair of nodes or claim.
 
 import { packValue } from '../codec.js';
 import type { WireValue } from '../values.js';
@@ -19,7 +19,10 @@ export interface HandshakeContext {
 /** The fields that a member asserts in its proof. */
 export type PeerClaim = Omit<PeerProof, 'kind' | 'proof'>;
 
-/** The bytes that `side` authenticates: the handshake and its claim. Its first proof has no claim. */
+/**
+ * Returns the bytes that `side` authenticates: the handshake, and that side's claim. The first proof has no
+ * claim.
+ */
 export function authTranscript(
   side: 'dialer' | 'acceptor',
   handshake: HandshakeContext,

@@ -134,8 +134,8 @@ const plainHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>
 );
 
 /**
- * The extra field is sent only with leader leases. A version that cannot decode it does not have that setting
- * either.
+ * The extra field is sent only if leader leases are enabled. Versions that cannot decode the field do not
+ * support leader leases either.
  */
 const heartbeatResult: Frame<HeartbeatResult> = extended(plainHeartbeatResult, { promisedMs: count });
 

@@ -1,5 +1,6 @@
-// Moves the store's revision forward without writing a key, so that later revisions, stamps and fencing tokens
-// exceed those of another cluster. History stays readable: a skipped revision shows the state before the raise.
+// The operation that raises the store's revision without writing a key, so that later revisions, sequential
+// keys and fencing tokens exceed those of another cluster. History stays readable: a read at a skipped
+// revision returns the state before the raise.
 
 import type { RaiseRevisionOperation } from '../../commands.js';
 import { roundUpToStep } from '../../revision-gaps.js';

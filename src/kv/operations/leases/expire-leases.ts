@@ -20,7 +20,8 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
 };
 
 /**
- * The due leases that fit the key limits of one command, and at least one. The next command expires the rest.
+ * Selects as many of the expired leases as fit the key limits of one command, but at least one. The next
+ * command expires the rest.
  */
 function firstOf(due: readonly Lease[]): readonly Lease[] {
   const { commandKeysMax, commandBytesMax } = kvLimits;

@@ -9,7 +9,7 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
   cachesResult: true,
 
   touches() {
-    // No key.
+    // This operation touches no key.
   },
 
   apply({ change, tables }, context, { leaseId, ttlMs }) {

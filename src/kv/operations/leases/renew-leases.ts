@@ -9,7 +9,7 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
   cachesResult: true,
 
   touches() {
-    // No key.
+    // This operation touches no key.
   },
 
   apply({ change, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {

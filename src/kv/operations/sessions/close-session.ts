@@ -9,7 +9,7 @@ export const closeSession: OperationRule<CloseSessionOperation> = {
   cachesResult: false,
 
   touches() {
-    // No key.
+    // This operation touches no key.
   },
 
   apply({ change, tables }, context, _operation, session) {

@@ -1,16 +1,25 @@
-// Counts the keys of one transaction against its limits. The counts decide replicated results, so the rule
-// of a released format level never changes.
+// Counts the keys that one transaction uses, to enforce the transaction limits. The counts affect replicated
+// results, so the counting rule of a released format level must never change.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits } from '../../commands.js';
 
 export class KeyCount {
-  /** `undefined` below the level `distinctKeys`, where each use of a key counts as another key. */
+  /**
+   * The keys counted so far. It is `undefined` below the format level `distinctKeys`, where every use of a
+   * key counts as a separate key.
+   */
   private readonly seen: Set<ByteString> | undefined;
   private distinct = 0;
-  /** Bounds the work: ranges may cover the same keys many times. */
+  /**
+   * The number of key uses, including repeats. It is limited to bound the work, because ranges may cover the
+   * same keys many times.
+   */
   private uses = 0;
-  /** Bounds the response, which must fit one message. */
+  /**
+   * The number of entries that the steps may return. It is limited because the response must fit in one
+   * message.
+   */
   private returned = 0;
 
   constructor(countsDistinctKeys: boolean) {
@@ -27,7 +36,10 @@ export class KeyCount {
     return this.seen !== undefined && (this.uses > transactionKeyUsesMax || this.returned > commandKeysMax);
   }
 
-  /** A compare or a step uses the key. `undefined`: a key that is yet to be made, and differs from all others. */
+  /**
+   * Counts one use of a key by a compare or a step. Pass `undefined` for a sequential key that is not
+   * generated yet, which differs from all other keys.
+   */
   use(key: ByteString | undefined): void {
     this.uses++;
     if (key !== undefined && this.seen?.has(key) === true) return;
@@ -35,7 +47,7 @@ export class KeyCount {
     this.distinct++;
   }
 
-  /** A step returns up to this many entries. */
+  /** Counts a step that returns up to `entries` entries. */
   returns(entries: number): void {
     this.returned += entries;
   }

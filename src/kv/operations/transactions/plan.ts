@@ -61,7 +61,10 @@ const keysPerTickMax = 200;
 const stepsPerTickMax = 1_000;
 
 export class Plan implements Prefetch {
-  /** In the order of the steps. A key that is deleted may not exist, or be deleted twice. */
+  /**
+   * The planned writes, in step order. The list may delete a key that does not exist, or delete the same key
+   * twice.
+   */
   private writes: PlannedWrite[] = [];
   private written = 0;
   /** Keyed by index in `writes`. */

@@ -1,6 +1,6 @@
-// Prefetches a bounded list of the writes after a revision. A transaction uses it to evaluate `unchanged` for
-// a span with too many keys to scan. Their number and size are the same on every replica, whether they are in
-// memory or in the store.
+// Prefetches a bounded list of the writes after a revision. A transaction uses the list to evaluate
+// `unchanged` for a span with too many keys to scan. The number and size of the writes are the same on every
+// replica, whether the writes are in memory or in the store.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits, type Revision } from '../../commands.js';
