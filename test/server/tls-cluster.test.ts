@@ -225,7 +225,7 @@ describe('a cluster with certificates', () => {
     cluster.write('denied', keyFingerprintOf(createPublicKey(own.key)));
     const denied = {
       code: 'DENIED',
-      message: expect.stringMatching(/its key is denied; the certificate/) as string,
+      message: expect.stringMatching(/its key is denied; certificate: /) as string,
     };
     const changes = watch[Symbol.asyncIterator]();
     await expect(changes.next()).rejects.toMatchObject(denied);

@@ -157,7 +157,7 @@ export class WatchCatchUp {
     return watcher;
   }
 
-  /** Reads one page of history after `place`, for all watchers whose position lies within it. */
+  /** Reads one page of history after `position`, for all watchers whose position lies within it. */
   private readHistory(watcher: Watcher, position: HistoryPosition): void {
     this.running++;
     this.options.stateMachine.readRevisions(position, this.options.liveThrough(), (error, found) => {
