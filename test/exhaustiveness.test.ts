@@ -194,7 +194,7 @@ const cases: readonly Case[] = [
   },
   {
     file: 'src/server/lifecycle/state.ts',
-    name: 'Standing',
+    name: 'LifecycleState',
     member: "{ readonly kind: 'madeUpStanding' }",
     marker: 'madeUpStanding',
     places: ['src/server/lifecycle/state.ts', 'src/server/lifecycle/status.ts'],

@@ -171,7 +171,7 @@ test('ends when it is aborted or abandoned, and frees its slot', async () => {
   const third = await kv.backup({ timeoutMs: 2_000 }).catch((reason: unknown) => reason);
   expect(third).toMatchObject({
     code: 'TIMEOUT',
-    message: expect.stringContaining('gives 2 backups') as string,
+    message: expect.stringContaining('already serving 2 backups') as string,
   });
   for await (const bytes of one) {
     expect(bytes.length).toBeGreaterThan(0);

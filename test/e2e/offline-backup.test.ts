@@ -84,7 +84,7 @@ test('the directories of a lost cluster are saved completely, left unchanged, an
     const saved = await runCommand(['backup', 'save', `${id}.backup`, '--data-dir', dataDirectory], { cwd });
     expect([saved.code, saved.stderr]).toEqual([
       0,
-      expect.stringContaining('its log ends with entry') as string,
+      expect.stringContaining("the node's log ends with entry") as string,
     ]);
     expect(hashesOf(dataDirectory)).toEqual(untouched);
   }

@@ -29,8 +29,12 @@ describe("a user of another user's session", () => {
 
   it('must not get its results or learn its progress', () => {
     const written = { kind: 'written', requestId: 1, revision: 1, count: 0, current: undefined } as const;
-    expect(foundIn({ ...written, code: 'OK' })).toEqual([expect.stringMatching(/^stranger c1: .* written$/)]);
-    expect(foundIn(error('STALE'))).toEqual([expect.stringMatching(/^stranger c1: .* STALE$/)]);
+    expect(foundIn({ ...written, code: 'OK' })).toEqual([
+      expect.stringMatching(/^stranger c1: .* written instead of DENIED$/),
+    ]);
+    expect(foundIn(error('STALE'))).toEqual([
+      expect.stringMatching(/^stranger c1: .* STALE instead of DENIED$/),
+    ]);
   });
 });
 
