@@ -170,13 +170,13 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS22',
     name: "a client ignores OpenSSL's verification error",
-    test: ofClients('that has expired before it says a word'),
+    test: ofClients('that has expired before sending any data'),
     edits: [{ file: client, find: 'rejectUnauthorized: true', replace: 'rejectUnauthorized: false' }],
   },
   {
     id: 'TLS23',
     name: 'a client trusts a node of any cluster',
-    test: ofClients('of another cluster before it says a word'),
+    test: ofClients('of another cluster before sending any data'),
     edits: [{ file: client, find: 'const wanted = cluster ?? ', replace: 'const wanted = ' }],
   },
   {

@@ -14,7 +14,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a leader changes the configuration before committing an entry in its term',
     test: {
       file: 'test/raft/membership.test.ts',
-      name: 'a change waits for an entry of the own term to be committed (raft-dev, July 2015)',
+      name: 'a change waits until the leader has committed an entry in its term (raft-dev, July 2015)',
     },
     edits: [
       {

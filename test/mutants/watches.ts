@@ -167,7 +167,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W13',
     name: 'an interrupted resync is resumed as history',
-    test: { file: 'test/client/watch.test.ts', name: 'goes on with what there is, where history is gone' },
+    test: { file: 'test/client/watch.test.ts', name: 'goes on with a resync when history is compacted' },
     edits: [
       {
         file: subscription,
