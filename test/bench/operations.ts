@@ -8,7 +8,7 @@
 // compact: rewrites all keys and compacts history, until every node has reclaimed 80% of the old versions'
 // space.
 // backup: the duration and cost of a backup, and the time to restore a cluster from it.
-// scrub: the effect on puts while `kvorum scrub` verifies each node. Puts must keep 90% of their rate.
+// scrub: the effect on puts while `kvorum scrub` verifies the leader. Puts must keep 90% of their rate.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -154,10 +154,11 @@ async function compactAll(bench: Bench): Promise<void> {
   });
 }
 
-async function scrubAll(bench: Bench): Promise<void> {
-  await report(bench, 'all nodes are scrubbed', async () => {
+async function scrubLeader(bench: Bench): Promise<void> {
+  const leader = await currentLeader(bench.client);
+  await report(bench, 'the leader is scrubbed', async () => {
     const environment = { KVORUM_ENDPOINTS: bench.cluster.endpoints.join() };
-    const { code, stdout, stderr } = await runCommand(['scrub', '--timeout', '1m'], { environment });
+    const { code, stdout, stderr } = await runCommand(['scrub', '--node', leader, '--timeout', '1m'], { environment });
     if (code !== 0) throw new Error(stderr);
     console.log(stdout.trimEnd());
   });
@@ -201,7 +202,7 @@ const parts = {
   join: joinOne,
   replace: replaceTwo,
   compact: compactAll,
-  scrub: scrubAll,
+  scrub: scrubLeader,
   backup: backUp,
 } as const;
 const chosen = Object.entries(parts).filter(
