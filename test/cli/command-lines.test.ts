@@ -59,14 +59,15 @@ describe('an alias', () => {
   });
 
   test.each([
-    ['sim', '--min-coverage, --floors'],
-    ['chaos', '--min-coverage, --floors'],
-    ['lock', '--permits, --places <count>'],
-    ['lease keep', 'keep|keep-alive'],
-    ['cert init', '--dir, --folder <folder>'],
+    ['sim', /--floors [^]*also --min-coverage/],
+    ['chaos', /--floors [^]*also --min-coverage/],
+    ['lock', /--places <count> [^]*also --permits/],
+    ['lease keep', /keep\|keep-alive/],
+    ['cert init', /--folder <folder> [^]*also --dir/],
   ])('is listed beside the original in the help of %s', async (name, spellings) => {
     const commands = commandsOf(await createProgram(name.split(' ')));
-    expect(commands.find((command) => nameOf(command) === name)?.helpInformation()).toContain(spellings);
+    const help = commands.find((command) => nameOf(command) === name)?.helpInformation();
+    expect(help?.replace(/\s+/g, ' ')).toMatch(spellings);
   });
 });
 

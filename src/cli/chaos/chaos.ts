@@ -24,6 +24,7 @@ import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
 import { ChaosOutput } from './output-directory.js';
 import { Mirroring } from './mirroring.js';
 import { ChaosProcesses, launchLoad } from './processes.js';
+import { aliasedOption } from '../terminal/aliased-option.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { freePorts } from '../local-cluster.js';
@@ -111,9 +112,12 @@ export function addChaosCommand(program: Command): void {
       '--mirror',
       'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end',
     )
-    .option(
-      '--min-coverage, --floors',
-      'also fail if the run tested too little, for example on an overloaded machine',
+    .addOption(
+      aliasedOption(
+        '--floors',
+        '--min-coverage',
+        'also fail if the run tested too little, for example on an overloaded machine',
+      ),
     )
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)

@@ -5,6 +5,7 @@ import { Option, type Command } from 'commander';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import type * as Actions from '../certificates/actions.js';
 import { renewedDays, warnedDays } from '../certificates/defaults.js';
+import { aliasedOption } from '../terminal/aliased-option.js';
 import { integerParser } from '../terminal/options.js';
 
 export function addCertificateCommands(program: Command): void {
@@ -27,7 +28,11 @@ const daysMax = 36_500;
 
 function addFlags(command: Command): Command {
   return command
-    .option('--dir, --folder <folder>', 'directory of the certificates', defaultCertDirectory)
+    .addOption(
+      aliasedOption('--folder <folder>', '--dir', 'directory of the certificates').default(
+        defaultCertDirectory,
+      ),
+    )
     .option('--json', 'print JSON: one line per certificate');
 }
 

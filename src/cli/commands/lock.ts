@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
+import { aliasedOption } from '../terminal/aliased-option.js';
 import { escapeBytes } from '../terminal/escapes.js';
 import { ChildExitError, Finding, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
@@ -61,10 +62,12 @@ function addLock(program: Command): void {
       ).argParser(parseWait),
     )
     .option('--shared', 'acquire a shared lock, which other shared holders can hold at the same time')
-    .option(
-      '--permits, --places <count>',
-      'allow this many holders at once (a semaphore); all holders must give the same count',
-      integerParser(1, 1_000),
+    .addOption(
+      aliasedOption(
+        '--places <count>',
+        '--permits',
+        'allow this many holders at once (a semaphore); all holders must give the same count',
+      ).argParser(integerParser(1, 1_000)),
     )
     .action(async (name: string, command: readonly string[], flags: LockFlags) => {
       await withClient(flags, (client) => hold(client, name, command, flags), { needsLeader: true });

@@ -15,6 +15,7 @@ import { planOf, type PlanOptions } from '../../sim/plan/generate.js';
 import type { Plan } from '../../sim/plan/plan.js';
 import { scenarioNames } from '../../sim/plan/scenarios.js';
 import { sizeOf } from '../../sim/run/shrink.js';
+import { aliasedOption } from '../terminal/aliased-option.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { checkFile, checkDirectory, makeDirectory } from '../terminal/directories.js';
 import { integerParser, wordListParser } from '../terminal/options.js';
@@ -73,9 +74,12 @@ export function addSimCommand(program: Command): void {
       'minimize the failing plan; on by default for the first failing seed, off for --replay',
     )
     .option('--no-shrink', 'do not minimize the failing plan')
-    .option(
-      '--min-coverage, --floors',
-      `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
+    .addOption(
+      aliasedOption(
+        '--floors',
+        '--min-coverage',
+        `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
+      ),
     )
     .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)
     .addOption(
