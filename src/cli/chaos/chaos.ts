@@ -55,6 +55,8 @@ const minutesMax = 180;
 const whyNotLonger = 'all operations are kept in memory and checked at once';
 const loadProcesses = 3;
 
+const minCoverageHelp = 'also fail if the run tested too little, for example on an overloaded machine';
+
 export function addChaosCommand(program: Command): void {
   const count = (flags: string, description: string, min: number, max: number): Option =>
     new Option(flags, description).argParser(integerParser(min, max));
@@ -112,13 +114,7 @@ export function addChaosCommand(program: Command): void {
       '--mirror',
       'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end',
     )
-    .addOption(
-      aliasedOption(
-        '--floors',
-        '--min-coverage',
-        'also fail if the run tested too little, for example on an overloaded machine',
-      ),
-    )
+    .addOption(aliasedOption('--floors', '--min-coverage', minCoverageHelp))
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
     .action(async (flags: ChaosFlags) => {
