@@ -158,7 +158,9 @@ async function scrubLeader(bench: Bench): Promise<void> {
   const leader = await currentLeader(bench.client);
   await report(bench, 'the leader is scrubbed', async () => {
     const environment = { KVORUM_ENDPOINTS: bench.cluster.endpoints.join() };
-    const { code, stdout, stderr } = await runCommand(['scrub', '--node', leader, '--timeout', '1m'], { environment });
+    const { code, stdout, stderr } = await runCommand(['scrub', '--node', leader, '--timeout', '1m'], {
+      environment,
+    });
     if (code !== 0) throw new Error(stderr);
     console.log(stdout.trimEnd());
   });
