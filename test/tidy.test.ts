@@ -65,13 +65,20 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [storeLimits, formatLevels],
     modules: ['node:async_hooks', 'node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
-  sim: { code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client'], modules: [] },
+  gateway: {
+    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'client'],
+    modules: ['node:*', 'zod', '@bufbuild/protobuf'],
+  },
+  sim: {
+    code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'gateway'],
+    modules: [],
+  },
   chaos: {
     code: ['base', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'sim'],
     modules: ['node:*'],
   },
   cli: {
-    code: ['certificates', 'backup', 'server', 'client', 'sim', 'chaos'],
+    code: ['certificates', 'backup', 'server', 'client', 'gateway', 'sim', 'chaos'],
     files: ['src/base/assert.ts', 'src/base/json.ts', 'src/base/text.ts'],
     modules: ['node:*', 'commander', 'yaml'],
   },

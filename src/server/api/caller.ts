@@ -18,6 +18,8 @@ export type ResponseFrame = Exclude<
 export interface Principal {
   /** The identity's URI, or `anonymous`. */
   readonly name: PrincipalName;
+  /** The id of the token that authenticated the caller, if one did: at most 64 ASCII characters. */
+  readonly tokenId?: string | undefined;
 }
 
 /** The principal of all unauthenticated callers. */

@@ -1,0 +1,151 @@
+// The interface between a node and the protocol adapters that it serves. An adapter translates its protocol
+// into commands, queries and watches. It deals with no leader, session, retry or wire encoding.
+
+import type { Clock, Entropy, Timers } from '../base/env.js';
+import type { KvorumError } from '../base/errors.js';
+import type { KvorumClient } from '../client/client.js';
+import type { EngineRequest, EngineResponses } from '../client/engine/requests.js';
+import type { Revision } from '../kv/commands.js';
+import type { Principal } from '../server/api/caller.js';
+import type { Consistency } from '../wire/clients/consistency.js';
+import type { Member } from '../wire/clients/responses.js';
+import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
+import type { WatchFrame, WatchRequest } from '../wire/clients/watches.js';
+
+export type { Principal, WatchRequest };
+
+/** Who makes a call, and for how long. */
+export interface Call {
+  /** From the connection's certificate (`principalOf`) or a verified token, never from a plain header. */
+  readonly principal: Principal;
+  /** 1 .. 2^31-1. Default 10,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Fails the call with `ABORTED`. A command that was already sent then has the outcome `unknown`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * A change to the cluster. `write` takes any operation but a transaction: put, delete, deleteRange, compact,
+ * grantLease, keepLeases and revokeLease. The adapter validates keys, values and limits first, and must not
+ * change the bytes until the call has settled.
+ */
+export type Command = Extract<EngineRequest, { kind: 'write' | 'transaction' | 'changeMember' }>;
+
+/** The state that a query reads. */
+export interface ReadPoint {
+  /** Default: linearizable. */
+  readonly consistency?: Consistency | undefined;
+  /** A past revision. Default 0: the latest. */
+  readonly revision?: Revision | undefined;
+  /** Waits until the node has applied this revision. Default 0. */
+  readonly minRevision?: Revision | undefined;
+  /** Has the leader serve the query. `members` and `leaderLease` queries always go to the leader. */
+  readonly onLeader?: boolean | undefined;
+}
+
+type QueryKind =
+  | 'get'
+  | 'range'
+  | 'count'
+  | 'readTransaction'
+  | 'history'
+  | 'changes'
+  | 'revisionAt'
+  | 'leases'
+  | 'leaseKeys'
+  | 'members';
+
+/** A read. Those that return a list return one page of at most `limit` items and about 1 MiB. */
+export type Query = {
+  [Kind in QueryKind]: Omit<Extract<EngineRequest, { kind: Kind }>, keyof ReadPoint | 'readFrom'> & ReadPoint;
+}[QueryKind];
+
+/** The result of a command or query. A failed condition is a result, with the code `CONFLICT`. */
+export type ResultOf<Request extends Command | Query> = Omit<
+  EngineResponses[Request['kind']],
+  'requestId' | 'sessionSlot'
+>;
+
+/** `begun`, `changes`, `mark` (progress), `resync` or `entries`. */
+export type WatchEvent = WatchFrame;
+
+/** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
+export interface WatchReader {
+  /** The next events, in order. Pass `bytes` to `consumed` once they have left the process. */
+  events(events: readonly WatchEvent[], bytes: number): void;
+  /**
+   * Called once, last, unless the watch was closed. The backend does not resume a watch: after `UNAVAILABLE`
+   * (a snapshot install, or the node stops) the caller may resume from its position on any node.
+   */
+  end(error: KvorumError): void;
+}
+
+/** The methods do nothing once the watch has ended. */
+export interface WatchHandle {
+  /** Returns credit. A watch without credit gets no events, and catches up from history later. */
+  consumed(bytes: number): void;
+  close(): void;
+}
+
+/** What this node knows of its cluster now. It may be out of date. */
+export interface ClusterInfo {
+  readonly clusterId: string;
+  readonly nodeId: string;
+  readonly leaderId: string | undefined;
+  readonly term: number;
+  /** The latest revision that this node has applied. */
+  readonly revision: Revision;
+  readonly formatLevel: number;
+  readonly members: readonly Member[];
+}
+
+/** Adapters take time and randomness from here, so that the simulator can run them. */
+export interface BackendEnv {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly entropy: Entropy;
+}
+
+/**
+ * One node's service to its adapters. Every promise rejects with a `KvorumError`, whose `outcome` says whether
+ * a command may have taken effect.
+ */
+export interface Backend {
+  readonly env: BackendEnv;
+
+  /**
+   * Applies a command at most once, whichever node leads, and retries it across a failover until its timeout.
+   * After the outcome `unknown` the adapter must not submit it again. The result may arrive before this node
+   * has applied it: see `waitForRevision`. Rejects with `OVERLOADED` while the principal has 64 MiB of
+   * pending writes.
+   */
+  execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>>;
+
+  /** Reads on this node. A query that the node cannot serve at the moment is retried until its timeout. */
+  query<Request extends Query>(query: Request, call: Call): Promise<ResultOf<Request>>;
+
+  /** ReadIndex: resolves with this node's revision once it has applied all writes completed before the call. */
+  readIndex(call: Call): Promise<Revision>;
+
+  /** Resolves once this node has applied `revision`, which must be committed, as that of a command's result is. */
+  waitForRevision(revision: Revision, call: Call): Promise<void>;
+
+  /** Opens a watch on this node, with a window of `creditBytes` (1 .. 16 MiB) of unconsumed events. */
+  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle;
+
+  /**
+   * Lends the principal's client, for what the client library builds on commands: TTL keys, transaction
+   * documents, locks and cluster status. It shares its session and limits with `execute`. `use` must not close
+   * the client, and must leave nothing running on it when its promise settles.
+   */
+  withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T>;
+
+  /** Cheap enough for every request. `undefined` while the node is not a running member. */
+  cluster(): ClusterInfo | undefined;
+
+  /** This node's own status. `health` is `undefined` while the node is not a running member. */
+  status(): { readonly status: NodeStatus; readonly health: NodeHealth | undefined };
+
+  /** Resolves with `undefined` if the node can serve a linearizable read now, otherwise with the reason. */
+  readiness(): Promise<string | undefined>;
+}
