@@ -33,7 +33,7 @@ interface DirectoryRule {
 const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
 
-/** The import table of the architecture page (src/README.md). */
+/** The import table of the architecture page (ARCHITECTURE.md). */
 const importTable: Readonly<Record<string, DirectoryRule>> = {
   base: { code: [], modules: ['node:zlib'] },
   raft: { code: ['base'], modules: [] },

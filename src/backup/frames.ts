@@ -1,6 +1,6 @@
 // Framing of a backup file. Frame numbers and chained checksums detect missing, extra, reordered and altered
 // bytes. Bodies are opaque here, and no length is used for an allocation before it is checked against its
-// limit. docs/backup-format.md specifies the format. All numbers are big-endian.
+// limit. docs/reference/backup-format.md specifies the format. All numbers are big-endian.
 //
 //   file   0  8  magic   8  4  version   12  frames, up to the end of the file
 //

@@ -65,7 +65,7 @@ export function refuseLegacyDirectory(dataDirectory: string): void {
     `2. Save a majority of them, each to its own file: kvorum backup save ${nodeId}.backup --data-dir ${dataDirectory} (and so on).`,
     '3. Find the backup with the highest term and index: kvorum backup verify FILES.',
     '4. Restore that one: start every node on an empty data directory, the one with the smallest id with --restore FILE.',
-    'Keys, history, versions and revisions stay the same. See docs/upgrading.md.',
+    'Keys, history, versions and revisions stay the same. See docs/operations/upgrading.md.',
   ];
   throw new KvorumError('FORMAT', steps.join(' '), {
     details: { path: 'identity.json', found: fileFormatVersion, known: 2 },

@@ -44,6 +44,6 @@ export function checkExposure(listen: string, hasTls: boolean, isInsecure: boole
   if (hasTls || isInsecure || isLoopback(listen)) return;
   throw new KvorumError(
     'CONFIG',
-    `${listen} can be reached from other machines, and without TLS anyone who reaches it has full access: set up certificates (docs/security.md), or pass --insecure`,
+    `${listen} can be reached from other machines, and without TLS anyone who reaches it has full access: set up certificates (docs/operations/tls.md), or pass --insecure`,
   );
 }

@@ -1,4 +1,4 @@
-// Generates the reference sections of docs/command-line.md from the CLI, and compares them with the page.
+// Generates the reference sections of docs/guides/command-line.md from the CLI, and compares them with the page.
 // Vitest's `--update` rewrites them. The rest of the page is written by hand.
 
 import type { Argument, Command, Option } from 'commander';
@@ -8,7 +8,7 @@ import { loadCommandName } from '../../src/cli/chaos/processes.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
 
-const path = new URL('../../docs/command-line.md', import.meta.url).pathname;
+const path = new URL('../../docs/guides/command-line.md', import.meta.url).pathname;
 const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== loadCommandName);
 /** The options of every command that talks to a cluster: `status` has no others. */
 const shared =
@@ -83,7 +83,7 @@ const sections: Readonly<Record<string, string>> = {
   'Environment variables': table(['variable', 'instead of'], variableRows()),
 };
 
-test('the reference sections of docs/command-line.md match the CLI', async () => {
+test('the reference sections of docs/guides/command-line.md match the CLI', async () => {
   let page = readFileSync(path, 'utf8');
   for (const [heading, list] of Object.entries(sections)) {
     const pattern = new RegExp(`(\\n## ${heading}\\n(?:(?!\\n## )[^])*?<!-- list -->)[^]*?(<!-- end -->)`);

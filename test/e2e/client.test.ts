@@ -1,15 +1,13 @@
 // Runs the built client in a separate process, and checks its documentation.
 
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import ts from 'typescript';
 import { afterAll, describe, expect, test } from 'vitest';
 import { errorCodes } from '../../src/base/errors.js';
 import { defaultClientLimits } from '../../src/client/engine/limits.js';
 import { optionNames } from '../../src/client/options.js';
 import { TinyServer } from '../client/tiny-server.js';
-import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
-import { cleanUpAll, onCleanup, startCluster, startProgram } from './processes.js';
+import { readPage, root } from './doc-examples.js';
+import { cleanUpAll, onCleanup, startProgram } from './processes.js';
+import { runExamples } from './run-examples.js';
 
 afterAll(cleanUpAll);
 
@@ -36,31 +34,15 @@ test('with allowExitOnIdle a process exits without close, but only after its cal
   }
 });
 
-/** Runs the examples of a page as one program against a cluster, and returns its output. */
-async function outputOf(program: string): Promise<string[]> {
-  expect(compileErrorsOf([program])).toEqual([]);
-  const { cluster } = await startCluster();
-  const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
-  const code = ts.transpile(withEndpoints(program, cluster.endpoints), options);
-  const args = ['--input-type=module', '--eval', code];
-  const { stdout, stderr, code: exitCode } = await startProgram(process.execPath, args, { cwd: root }).result;
-  // The event listeners in docs/client.md print these lines whenever a node responds late.
-  const listened = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
-  expect({ exitCode, stderr: stderr.replace(listened, '') }).toEqual({ exitCode: 0, stderr: '' });
-  return stdout.trim().split('\n');
-}
-
-test('the examples of docs/transactions.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/transactions.md'), 'utf8');
-  const [orders = '', ...others] = await outputOf(blocksOf(page, 'ts').join('\n'));
+test('the examples of docs/guides/transactions.md run as one program with the expected output', async () => {
+  const [orders = '', ...others] = await runExamples('guides/transactions.md');
   // Any two of the three orders may succeed.
   expect(orders.match(/true/g)).toHaveLength(2);
   expect(others).toEqual(['0 2', 'true 4', 'false users/42 1', '2 true', '6', '24 7']);
 });
 
-test('the examples of docs/history.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/history.md'), 'utf8');
-  expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
+test('the examples of docs/guides/history.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/history.md')).toEqual([
     '2 deleted',
     '1 20',
     '0 10',
@@ -71,9 +53,8 @@ test('the examples of docs/history.md run as one program with the expected outpu
   ]);
 });
 
-test('the examples of docs/watch.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/watch.md'), 'utf8');
-  expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
+test('the examples of docs/guides/watch.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/watch.md')).toEqual([
     '1 put users/1 Ada undefined',
     '3 put users/2 Grace undefined',
     '3 delete users/1 undefined Ada',
@@ -85,9 +66,8 @@ test('the examples of docs/watch.md run as one program with the expected output'
   ]);
 });
 
-test('the examples of docs/collections.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/collections.md'), 'utf8');
-  expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
+test('the examples of docs/guides/collections.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/collections.md')).toEqual([
     'Ada 0',
     'put users/43: age: Too small: expected number to be >=0',
     '42 Ada 37',
@@ -104,9 +84,8 @@ test('the examples of docs/collections.md run as one program with the expected o
   ]);
 });
 
-test('the examples of docs/leases.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/leases.md'), 'utf8');
-  expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
+test('the examples of docs/guides/leases.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/leases.md')).toEqual([
     "true [ 'services/mail/1' ]",
     '0',
     "[ '10.0.0.7:25' ]",
@@ -114,9 +93,8 @@ test('the examples of docs/leases.md run as one program with the expected output
   ]);
 });
 
-test('the examples of docs/locks.md run as one program with the expected output', async () => {
-  const page = readFileSync(join(root, 'docs/locks.md'), 'utf8');
-  expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
+test('the examples of docs/guides/locks.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/locks.md')).toEqual([
     'done',
     '9 left',
     'true 7 left',
@@ -127,12 +105,11 @@ test('the examples of docs/locks.md run as one program with the expected output'
   ]);
 });
 
-describe('docs/client.md', () => {
-  const page = readFileSync(join(root, 'docs/client.md'), 'utf8');
-  const program = blocksOf(page, 'ts').join('\n');
+describe('docs/guides/client.md', () => {
+  const page = readPage('guides/client.md');
 
   test('its examples compile and run as one program with the expected output', async () => {
-    expect(await outputOf(program)).toEqual([
+    expect(await runExamples('guides/client.md')).toEqual([
       'Ada true',
       'Grace 3',
       'users/41 users/42',

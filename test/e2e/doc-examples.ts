@@ -1,10 +1,16 @@
 // Extracts the examples from documentation pages verbatim, and compiles them as a user would.
 
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The text of a page, by its path below docs/. */
+export function readPage(path: string): string {
+  return readFileSync(join(root, 'docs', path), 'utf8');
+}
 
 /** The fenced code blocks of a page in the given language. */
 export function blocksOf(page: string, language: string): string[] {

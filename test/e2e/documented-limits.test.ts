@@ -1,4 +1,4 @@
-// Every bound in docs/limits.md and docs/settings.md, read from the pages: the library, the command line and the
+// Every bound in docs/reference/limits.md and docs/reference/settings.md, read from the pages: the library, the command line and the
 // cluster file accept it at its edge, and refuse one step beyond it with the limit named. A row that is added to
 // either page fails this test until it is covered.
 
@@ -15,7 +15,7 @@ watchUnhandled();
 
 /** The cells of each table row, from the heading `from` on. */
 function rowsOf(page: string, from = ''): string[][] {
-  const text = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../docs/reference/${page}`, import.meta.url), 'utf8');
   const lines = text.slice(text.indexOf(from)).split('\n');
   const rows = lines.filter(
     (line, at) => line.startsWith('| ') && !/^\| ?-/.test(line) && !/^\| ?-/.test(lines[at + 1] ?? ''),

@@ -24,8 +24,8 @@ async function revisionOf(parts: readonly string[]): Promise<number> {
 }
 
 describe('txn', () => {
-  test('behaves as in the example of docs/transactions.md', async () => {
-    const [file = ''] = blocksOf(readFileSync(join(root, 'docs/transactions.md'), 'utf8'), 'yaml');
+  test('behaves as in the example of docs/guides/transactions.md', async () => {
+    const [file = ''] = blocksOf(readFileSync(join(root, 'docs/guides/transactions.md'), 'utf8'), 'yaml');
     const first = await kvorum(['txn', '-'], file);
     expect(first).toMatchObject({ code: 0, stderr: '' });
     expect(first.stdout).toMatch(/^success, revision \d+\n/);

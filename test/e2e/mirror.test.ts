@@ -1,4 +1,4 @@
-// A mirror process between two clusters: the commands of docs/operations.md up to the switch-over, and a
+// A mirror process between two clusters: the commands of docs/operations/mirror.md up to the switch-over, and a
 // mirror that is repeatedly killed with SIGKILL under write load.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import {
   type TestCluster,
 } from './processes.js';
 
-const page = readFileSync(join(root, 'docs/operations.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/operations/mirror.md'), 'utf8');
 const section = /^## Mirror to another cluster, and switch over$([^]*?)^## /m.exec(page)?.[1] ?? '';
 let source: TestCluster;
 let target: TestCluster;
@@ -32,7 +32,7 @@ async function stateOf(client: Kvorum, prefix: string): Promise<string[]> {
   return (await client.range({ prefix }).all()).map((entry) => `${entry.keyText} ${entry.text()}`);
 }
 
-test('the commands of docs/operations.md mirror a cluster and switch over', async () => {
+test('the commands of docs/operations/mirror.md mirror a cluster and switch over', async () => {
   const { environment, client } = source;
   const place = (part: string): string =>
     part === 'new1.example:7401' ? target.cluster.endpoints.join(',') : part;

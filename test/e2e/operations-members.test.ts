@@ -1,4 +1,4 @@
-// Runs the membership commands of docs/operations.md in order, against the three-node cluster that the page
+// Runs the membership commands of docs/operations/membership.md in order, against the three-node cluster that the page
 // assumes.
 
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -17,12 +17,11 @@ import {
   type RunningCommand,
 } from './processes.js';
 
-const page = readFileSync(join(root, 'docs/operations.md'), 'utf8');
-const section = /^## Members come and go$([^]*?)^## /m.exec(page)?.[1] ?? '';
+const page = readFileSync(join(root, 'docs/operations/membership.md'), 'utf8');
 
 afterAll(cleanUpAll);
 
-test('the commands of docs/operations.md replace, grow, shrink, move and restart', async () => {
+test('the commands of docs/operations/membership.md replace, grow, shrink, move and restart', async () => {
   const directory = temporaryDirectory();
   const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n2b'];
   const ports = await freePorts(names.length);
@@ -64,7 +63,7 @@ test('the commands of docs/operations.md replace, grow, shrink, move and restart
 
   let token = '';
   const environment = { KVORUM_ENDPOINTS: endpoints.join() };
-  for (const line of blocksOf(section, 'sh').flatMap((block) => block.trim().split('\n'))) {
+  for (const line of blocksOf(page, 'sh').flatMap((block) => block.trim().split('\n'))) {
     const args = line
       .replace('TOKEN', token)
       .replace('/var/lib/kvorum', directory)

@@ -1,4 +1,4 @@
-// Runs the commands of docs/operations.md in order in a temporary directory, and checks the import of an
+// Runs the commands of docs/operations/backup.md in order in a temporary directory, and checks the import of an
 // export under each condition.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ import {
   type TestCluster,
 } from './processes.js';
 
-const page = readFileSync(join(root, 'docs/operations.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/operations/backup.md'), 'utf8');
 let shared: TestCluster;
 
 beforeAll(async () => {
@@ -112,7 +112,7 @@ describe('an export', () => {
   });
 });
 
-test('the commands of docs/operations.md work as documented', async () => {
+test('the commands of docs/operations/backup.md work as documented', async () => {
   const cwd = temporaryDirectory();
   await shared.client.put('users/42', 'Ada');
   for (const heading of ['Make a backup', 'Check a backup', 'Export and import']) {

@@ -20,6 +20,7 @@ import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { brokenLinksOf, linksOf } from '../docs/links.js';
 import { projects } from '../toolchains/projects.js';
 
 const run = promisify(execFile);
@@ -38,9 +39,8 @@ interface Lock {
 const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
 const manifest = readJson(join(root, 'package.json')) as Manifest;
 
-/** The README determines which pages must be in the package. */
-const readme = readFileSync(join(root, 'README.md'), 'utf8');
-const pages = [...new Set([...readme.matchAll(/\]\((docs\/[\w-]+\.md)\)/g)].map(([, path]) => path ?? ''))];
+/** The index determines which pages must be in the package. */
+const pages = new Set(['docs/README.md', ...linksOf(root, 'docs/README.md').map(({ path }) => path)]);
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-package-'));
 const tarballPath = join(directory, `kvorum-${manifest.version}.tgz`);
@@ -109,18 +109,20 @@ describe('the packed file', () => {
   test('contains the build and the command, and no unnecessary files', () => {
     const files = filesOf(installed).map((path) => relative(installed, path));
     expect(files).toEqual(expect.arrayContaining(['bin/kvorum.js', 'README.md', 'LICENSE', 'package.json']));
-    expect(files.filter((path) => !/^dist\/.*(\.js|\.d\.ts)$/.test(path)).sort()).toEqual([
-      'LICENSE',
-      'README.md',
-      'bin/kvorum.js',
-      'cluster.example.json',
-      ...pages.sort(),
-      'package.json',
-    ]);
+    const others = ['LICENSE', 'README.md', 'bin/kvorum.js', 'cluster.example.json', 'package.json'];
+    const isBuiltOrExample = (path: string): boolean =>
+      /^dist\/.*(\.js|\.d\.ts)$|^(examples|docs\/images)\//.test(path);
+    expect(new Set(files.filter((path) => !isBuiltOrExample(path)))).toEqual(new Set([...others, ...pages]));
     const withMap = filesOf(installed).filter((path) =>
       readFileSync(path, 'utf8').includes('sourceMappingURL='),
     );
     expect(withMap).toEqual([]);
+  });
+
+  test('contains everything that its pages link to', () => {
+    const files = filesOf(installed).map((path) => relative(installed, path));
+    const packedPages = files.filter((path) => path.endsWith('.md'));
+    expect(packedPages.flatMap((page) => brokenLinksOf(installed, page))).toEqual([]);
   });
 
   test('passes publint', async () => {
@@ -142,8 +144,8 @@ describe('the packed file', () => {
   });
 });
 
-test('docs/toolchains.md has a row for each tested project', () => {
-  const page = readFileSync(join(root, 'docs/toolchains.md'), 'utf8');
+test('docs/guides/toolchains.md has a row for each tested project', () => {
+  const page = readFileSync(join(root, 'docs/guides/toolchains.md'), 'utf8');
   const rows = [...page.matchAll(/^\| (.+?) \| /gm)].map((match) => match[1]);
   expect(rows).toEqual(['toolchain', ...projects.map(({ name }) => name)]);
 });

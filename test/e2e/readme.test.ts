@@ -52,7 +52,7 @@ describe('README', () => {
   });
 
   test('its client example and its testing example compile', () => {
-    const examples = [...blocks('js'), ...blocksOf(page('testing'), 'ts')];
+    const examples = [...blocks('js'), ...blocksOf(page('guides/testing'), 'ts')];
     expect(examples).toHaveLength(2);
     expect(compileErrorsOf(examples)).toEqual([]);
   });
@@ -135,7 +135,7 @@ describe('README', () => {
   });
 
   test('its command to start a node runs in a fresh directory', async () => {
-    const lines = blocksOf(page('operations'), 'sh').join('').split('\n');
+    const lines = blocksOf(page('operations/deploy'), 'sh').join('').split('\n');
     const line = lines.find((candidate) => candidate.startsWith('node bin/kvorum.js start')) ?? '';
     const example = readFileSync(join(root, 'cluster.example.json'), 'utf8');
     expect(JSON.parse(example)).toHaveProperty('members.2.address', '127.0.0.1:7403');

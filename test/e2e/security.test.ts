@@ -1,4 +1,4 @@
-// Follows docs/security.md in an empty directory: its cluster file, then its commands in order.
+// Follows docs/operations/tls.md in an empty directory: its cluster file, then its commands in order.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,11 +7,11 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
 import { cleanUpAll, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
-const page = readFileSync(join(root, 'docs/security.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/operations/tls.md'), 'utf8');
 
 afterAll(cleanUpAll);
 
-test('the commands of docs/security.md make a cluster with certificates', async () => {
+test('the commands of docs/operations/tls.md make a cluster with certificates', async () => {
   const directory = temporaryDirectory();
   const ports = await freePorts(3);
   const endpoints = ports.map((port) => `127.0.0.1:${port}`);

@@ -89,7 +89,7 @@ describe('kvorum/testing', () => {
   });
 
   test('its documented example runs with the expected output', async () => {
-    const page = readFileSync(join(root, 'docs/testing.md'), 'utf8');
+    const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
     const [example = ''] = blocksOf(page, 'ts');
     expect(example).toContain('kvorum/testing');
     // TypeScript's output for `await using` runs on plain Node 20.

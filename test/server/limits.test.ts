@@ -13,7 +13,7 @@ import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
 import { wireLimits } from '../../src/wire/limits.js';
 
-const rows = readFileSync(new URL('../../docs/limits.md', import.meta.url), 'utf8')
+const rows = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => line.startsWith('| '));
 

@@ -252,7 +252,7 @@ describe('the Prometheus output', () => {
 });
 
 describe('the metrics page', () => {
-  const page = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
 
   it('lists the declared metrics in order', () => {
     const rows = Object.entries(metrics).map(([name, metric]) => {

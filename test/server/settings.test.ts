@@ -6,7 +6,7 @@ import type { Setting } from '../../src/base/settings.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 
-const page = readFileSync(new URL('../../docs/settings.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/reference/settings.md', import.meta.url), 'utf8');
 
 function formatNumber(value: number, unit: Setting['unit']): string {
   if (unit === 'ms') return `${value.toLocaleString('en')} ms`;

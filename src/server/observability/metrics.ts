@@ -1,5 +1,5 @@
 // Declares and serves a node's Prometheus metrics. Values are read from the node at scrape time, so the hot
-// path counts nothing twice. `docs/metrics.md` is generated from these declarations.
+// path counts nothing twice. `docs/reference/metrics.md` is generated from these declarations.
 
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.js';

@@ -1,0 +1,28 @@
+// Checks the structure of the manual: its links and its index.
+
+import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { brokenLinksOf, linksOf } from './links.js';
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+
+function pagesIn(directory: string): string[] {
+  return readdirSync(`${root}/${directory}`, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.md'))
+    .map((path) => `${directory}/${path}`);
+}
+
+test('every link leads to a file and a heading that exist', () => {
+  const pages = [
+    ...readdirSync(root).filter((name) => name.endsWith('.md')),
+    ...pagesIn('docs'),
+    ...pagesIn('src'),
+  ];
+  expect(pages.flatMap((page) => brokenLinksOf(root, page))).toEqual([]);
+});
+
+test('the index lists every page', () => {
+  const listed = new Set(['docs/README.md', ...linksOf(root, 'docs/README.md').map(({ path }) => path)]);
+  expect(pagesIn('docs').filter((page) => !listed.has(page))).toEqual([]);
+});

@@ -1,0 +1,27 @@
+// Runs the examples of a documentation page against a real cluster.
+
+import ts from 'typescript';
+import { expect } from 'vitest';
+import { blocksOf, compileErrorsOf, readPage, root, withEndpoints } from './doc-examples.js';
+import { startCluster, startProgram } from './processes.js';
+
+/**
+ * Joins the `ts` blocks of a page into one program, type-checks it, runs it and returns the lines that it
+ * printed. The addresses 127.0.0.1:7401 to 7403 are replaced by `endpoints`. Without them the program gets a
+ * new cluster, and the test file must call `afterAll(cleanUpAll)`.
+ *
+ * @example
+ * expect(await runExamples('guides/leases.md')).toEqual(['first line', 'second line']);
+ */
+export async function runExamples(path: string, endpoints?: readonly string[]): Promise<string[]> {
+  const program = blocksOf(readPage(path), 'ts').join('\n');
+  expect(compileErrorsOf([program])).toEqual([]);
+  const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
+  const addresses = endpoints ?? (await startCluster()).cluster.endpoints;
+  const args = ['--input-type=module', '--eval', ts.transpile(withEndpoints(program, addresses), options)];
+  const { stdout, stderr, code } = await startProgram(process.execPath, args, { cwd: root }).result;
+  // The event listeners in the client guide print these lines whenever a node responds late.
+  const events = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
+  expect({ code, stderr: stderr.replace(events, '') }).toEqual({ code: 0, stderr: '' });
+  return stdout.trim().split('\n');
+}
