@@ -3,6 +3,7 @@
 
 import type { Revision } from '../kv/commands.js';
 import type { Backup } from './backups/types.js';
+import type { ClientClock } from './clock.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import type { ClientEvents } from './engine/env.js';
@@ -731,6 +732,16 @@ export interface Cluster {
 
 /** Connection events and shutdown. */
 export interface Connection extends AsyncDisposable {
+  /**
+   * The client's time, timers and randomness, which are virtual and seeded in `kvorum/testing`.
+   *
+   * @example
+   * ```ts
+   * await kv.clock.sleep(100 * kv.clock.random());
+   * ```
+   */
+  readonly clock: ClientClock;
+
   /**
    * Adds a listener for an event. Events are delivered in order; earlier events are not replayed, and none
    * follow `close`. Adding the same listener twice has no effect. A listener's exception or rejection becomes

@@ -18,6 +18,7 @@ import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
 import { submitAbortable, checkListenable } from './abort-signals.js';
 import { responseOrThrow, callError, writeResultOrThrow } from './call-errors.js';
+import { clockOf, type ClientClock } from './clock.js';
 import { valueFormatOf } from './collections/arguments.js';
 import { OpenCollection } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
@@ -101,6 +102,7 @@ import { OpenWatch } from './watch/watch.js';
 /** The class of the client that `connect` returns. Prefer the `Kvorum` interface in your own signatures. */
 export class KvorumClient implements Kvorum {
   readonly members: MembersClient;
+  readonly clock: ClientClock;
   readonly #engine: ClientEngine;
   readonly #release: (done: () => void) => void;
   readonly #timeoutMs: number;
@@ -122,6 +124,7 @@ export class KvorumClient implements Kvorum {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#release = release;
+    this.clock = clockOf(engine);
     this.#requester = {
       timeoutMs,
       nowMs: () => engine.nowMs(),
@@ -608,6 +611,8 @@ export class KvorumClient implements Kvorum {
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
       commit: (operation, timeLeftMs) =>
         this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
+      commitDetached: (operation, limitMs) =>
+        this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
     const run = check.transactionFunctionOf<T>(fn);
     return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });

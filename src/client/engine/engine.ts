@@ -135,6 +135,14 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.context.env.clock.nowMs();
   }
 
+  wallMs(): number {
+    return this.context.env.clock.wallMs();
+  }
+
+  randomBytes(length: number): Uint8Array {
+    return this.context.env.entropy.bytes(length);
+  }
+
   /** A starting point for `elapsedMs`. */
   moment(): Moment {
     return momentOf(this.context.env.clock);

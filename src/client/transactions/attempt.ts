@@ -2,7 +2,7 @@
 // are buffered, and are committed together if nothing that was read has changed. An attempt commits only
 // after the function and all of its reads have finished.
 
-import type { ByteString } from '../../base/bytes.js';
+import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type {
   Compare,
@@ -22,9 +22,24 @@ import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
 import { revisionReadSteps, namedKeysMax, revisionOf } from './changed-keys.js';
-import { rangeStepOf } from './operations.js';
-import { expiryOf, type Expiry } from './ttl-steps.js';
-import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
+import { scopeControl, type DetachedCommit, type ScopeControl } from './control.js';
+import {
+  comparesOf,
+  integerOf,
+  outcomeOf,
+  rangeStepOf,
+  stampedPrefixOf,
+  transactionOf,
+} from './operations.js';
+import { expiryOf } from './ttl-steps.js';
+import type {
+  CompareOptions,
+  LeasedStep,
+  RangeStep,
+  TransactionFunction,
+  TransactionScope,
+} from './types.js';
+import { valueAfter, WriteBuffer } from './write-buffer.js';
 
 /** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
 export interface TransactCalls {
@@ -32,6 +47,8 @@ export interface TransactCalls {
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
   range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeResponse>;
   commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionResponse>;
+  /** Like `commit`, but independent of the signal of the call. */
+  commitDetached(operation: TransactionOperation, timeoutMs?: number): Promise<TransactionResponse>;
 }
 
 type PageQuery = Omit<RangeOperation, 'kind'>;
@@ -70,6 +87,8 @@ interface Commit {
  */
 type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
 
+const noExtra: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
+
 export class Attempt implements TransactionScope {
   private readonly call: Call;
   /** The revision of all reads; set by the first response. */
@@ -77,10 +96,8 @@ export class Attempt implements TransactionScope {
   /** The modRevision of each key as it was read; 0: it did not exist. */
   private readonly keysRead = new Map<ByteString, Revision>();
   private readonly spansRead: KeySpan[] = [];
-  /** The buffered writes. A value of `undefined` means that the key is deleted. */
-  private readonly written = new Map<ByteString, Uint8Array | undefined>();
-  /** The lease or TTL of each key that is written with one. */
-  private readonly expiries = new Map<ByteString, Expiry>();
+  private readonly buffer = new WriteBuffer();
+  private isDetached = false;
   private state: State = 'running';
   private pendingReads = 0;
   private isExpired = false;
@@ -94,6 +111,19 @@ export class Attempt implements TransactionScope {
 
   constructor(call: Call) {
     this.call = call;
+  }
+
+  get [scopeControl](): ScopeControl {
+    const { buffer } = this;
+    return {
+      savepoint: () => buffer.savepoint(),
+      size: () => ({
+        operations: buffer.operations + this.keysRead.size + this.spansRead.length,
+        bytes: buffer.bytes,
+        expectations: buffer.expectations.length,
+      }),
+      detach: () => this.detach(),
+    };
   }
 
   get isReading(): boolean {
@@ -167,24 +197,26 @@ export class Attempt implements TransactionScope {
 
   private async getEntry(key: BytesLike): Promise<Entry | undefined> {
     const keyBytes = check.keyOf(key);
-    const isWritten = this.written.has(keyBytes);
-    const value = this.written.get(keyBytes);
+    const write = this.buffer.writes.get(keyBytes);
     const record = await this.read(keyBytes);
-    if (!isWritten) return record === undefined ? undefined : new Entry(record);
+    if (write === undefined) return record === undefined ? undefined : new Entry(record);
+    const value = valueAfter(keyBytes, write, record?.value);
     return value === undefined ? undefined : pending(keyBytes, value, record);
   }
 
   private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
     const { start, end, limit, reverse, keysOnly } = rangeStepOf(selection, 'the range');
-    const written = new Map(this.written);
+    const written = new Map(this.buffer.writes);
     const own = [...written].filter(([key]) => key >= start && (end === undefined || key < end));
-    const deleted = own.filter(([, value]) => value === undefined);
+    const deleted = own.filter(([, write]) => write.kind === 'delete');
     const wanted = Math.min(limit + deleted.length, Number.MAX_SAFE_INTEGER);
     const records = await this.readSpan({ start, end, limit: wanted, reverse, keysOnly });
     const entries = records.filter(({ key }) => !written.has(key)).map((record) => new Entry(record));
-    for (const [key, value] of own) {
+    for (const [key, write] of own) {
+      if (write.kind === 'delete') continue;
       const before = records.find((record) => record.key === key);
-      if (value !== undefined) entries.push(pending(key, keysOnly ? value.subarray(0, 0) : value, before));
+      const value = keysOnly ? undefined : valueAfter(key, write, before?.value);
+      entries.push(pending(key, value ?? new Uint8Array(), before));
     }
     if (own.length > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
     return entries.slice(0, limit);
@@ -194,14 +226,32 @@ export class Attempt implements TransactionScope {
     this.noteUse();
     const keyBytes = check.keyOf(key);
     const expiry = expiryOf(check.optionsOf(options, 'scopePut'));
-    this.written.set(keyBytes, check.valueOf(value));
-    if (expiry === undefined) this.expiries.delete(keyBytes);
-    else this.expiries.set(keyBytes, expiry);
+    this.buffer.set(keyBytes, { kind: 'put', value: check.valueOf(value), expiry });
   }
 
   delete(key: BytesLike): void {
     this.noteUse();
-    this.written.set(check.keyOf(key), undefined);
+    this.buffer.set(check.keyOf(key), { kind: 'delete' });
+  }
+
+  putStamped(prefix: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
+    this.noteUse();
+    const step = { prefix: stampedPrefixOf(prefix, 'prefix'), value: check.valueOf(value) };
+    this.buffer.putStamped({
+      kind: 'putStamped',
+      ...step,
+      ...expiryOf(check.optionsOf(options, 'scopePut')),
+    });
+  }
+
+  increment(key: BytesLike, by: number | bigint = 1): void {
+    this.noteUse();
+    this.buffer.increment(check.keyOf(key), BigInt(toByteString(integerOf(by, 'by'))));
+  }
+
+  expect(compare: CompareOptions): void {
+    this.noteUse();
+    this.buffer.expectations.push(...comparesOf(compare, 'the compare of expect'));
   }
 
   /**
@@ -211,29 +261,67 @@ export class Attempt implements TransactionScope {
   async commit(isLast: boolean): Promise<Commit> {
     const timeLeftMs = this.timeLeftMs();
     // A read-only attempt saw one snapshot and needs no validation.
-    if (this.written.size === 0) return { revision: this.pinned ?? 0 };
-    const compare: Compare[] = [];
-    for (const [of, number] of this.keysRead)
-      compare.push({ kind: 'modRevision', of, relation: '=', number });
-    const since = this.pinned ?? 0;
-    for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
-    const success = [...this.written].map(([key, value]) => {
-      if (value === undefined) return { kind: 'delete', key } as const;
-      return { kind: 'put', key, value, ...this.expiries.get(key) } as const;
-    });
-    const plain = { kind: 'transaction', compare, success, failure: [] } as const;
+    if (this.buffer.operations === 0 || this.isDetached) return { revision: this.pinned ?? 0 };
+    const plain = this.operationWith(noExtra);
     const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && transactionTooLarge(withKeyReads) === undefined ? candidates : [];
     const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
-    if (response.path.charCodeAt(0) === 1) return { revision: response.revision };
+    const isUnmet = this.isUnmet(response);
+    if (response.path.charCodeAt(0) === 1 && !isUnmet) return { revision: response.revision };
     this.state = 'failed';
+    if (isUnmet) throw unmetError();
     const changed = named.flatMap(([key, readRevision], at) => {
       const revision = revisionOf(response, at);
       return revision === readRevision ? [] : [{ key: formatKey(key), readRevision, revision }];
     });
     return { changed };
+  }
+
+  /**
+   * Builds the commit. Expectations are the compares of a nested transaction, so that the response tells an
+   * unmet expectation from a stale read.
+   */
+  private operationWith(extra: TransactionOperation): TransactionOperation {
+    const compare: Compare[] = [...extra.compare];
+    for (const [of, number] of this.keysRead)
+      compare.push({ kind: 'modRevision', of, relation: '=', number });
+    const since = this.pinned ?? 0;
+    for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
+    const { expectations } = this.buffer;
+    const steps = this.buffer.steps().concat(extra.success);
+    const success =
+      expectations.length === 0 ? steps : [{ ...noExtra, compare: expectations, success: steps }];
+    return { kind: 'transaction', compare, success, failure: extra.failure };
+  }
+
+  private isUnmet({ path }: TransactionResponse): boolean {
+    return this.buffer.expectations.length > 0 && path.charCodeAt(0) === 1 && path.charCodeAt(1) !== 1;
+  }
+
+  private detach(): DetachedCommit {
+    this.isDetached = true;
+    return async (given, timeoutMs) => {
+      if (this.state !== 'finished') throw unawaitedError();
+      const extra = transactionOf(given);
+      const operation = this.operationWith(extra);
+      const response = await this.call.calls.commitDetached(operation, timeoutMs);
+      const unmet = this.isUnmet(response);
+      const succeeded = response.path.charCodeAt(0) === 1 && !unmet;
+      const isNested = this.buffer.expectations.length > 0;
+      return {
+        succeeded,
+        unmet,
+        revision: response.revision,
+        get results() {
+          const { results } = outcomeOf(operation, response);
+          if (!succeeded) return unmet ? [] : results;
+          const all = (isNested ? results[0]?.transaction?.results : undefined) ?? results;
+          return all.slice(all.length - (given.success?.length ?? 0));
+        },
+      };
+    };
   }
 
   private async read(key: ByteString): Promise<KeyRecord | undefined> {
@@ -341,6 +429,11 @@ function unawaitedError(): KvorumError {
   const message =
     'transact: the function returned while it was still reading or writing; await every call that uses its scope; nothing was changed';
   return new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'transact' } });
+}
+
+function unmetError(): KvorumError {
+  const message = 'transact: a compare given to expect does not hold; nothing was changed';
+  return new KvorumError('CONFLICT', message, { details: { operation: 'transact', unmet: true } });
 }
 
 function scopeClosedError(): KvorumError {

@@ -302,7 +302,7 @@ function operationOf(step: AnyStep, kind: StepKind, name: string, depth: number)
   }
 }
 
-function stampedPrefixOf(given: unknown, name: string): ByteString {
+export function stampedPrefixOf(given: unknown, name: string): ByteString {
   const prefix = check.boundOf(given, name);
   const bytesMax = kvLimits.keyBytesMax - kvLimits.stampBytes;
   if (prefix.length <= bytesMax) return prefix;
@@ -330,7 +330,7 @@ export function rangeStepOf(given: RangeStep['range'], name: string): Omit<Range
   return { ...check.rangeOf(range), limit: check.limitOf(range.limit), reverse, keysOnly };
 }
 
-function comparesOf(given: CompareOptions, name: string): Compare[] {
+export function comparesOf(given: CompareOptions, name: string): Compare[] {
   const wanted = fields(given, compareNames, name);
   const of = comparedOf(wanted, name);
   const compares: Compare[] = [];

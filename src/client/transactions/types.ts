@@ -215,6 +215,23 @@ export interface TransactionScope {
   put(key: BytesLike, value: BytesLike, options?: LeasedStep): void;
   /** Buffers a delete. */
   delete(key: BytesLike): void;
+  /**
+   * Buffers a put to a new key: `prefix` followed by 20 hexadecimal digits, which are assigned at the commit
+   * and sort in commit order. Reads in this transaction do not see it, and the transaction must not put or
+   * delete other keys with that prefix.
+   */
+  putStamped(prefix: BytesLike, value: BytesLike, options?: LeasedStep): void;
+  /**
+   * Buffers an addition of the integer `by` (default 1) to a counter. It does not read the key, so concurrent
+   * increments do not conflict. The commit fails with INVALID_ARGUMENT if the value is not an integer.
+   */
+  increment(key: BytesLike, by?: number | bigint): void;
+  /**
+   * Makes the commit depend on a compare, without a read. The compare is evaluated at the commit and does not
+   * see this transaction's writes. If it does not hold, `transact` changes nothing, does not run the function
+   * again, and fails with CONFLICT and `details.unmet` set.
+   */
+  expect(compare: CompareOptions): void;
 }
 
 /**

@@ -18,8 +18,8 @@ import {
 } from '../commands.js';
 import { numberHolds, valueHolds } from '../operations/transactions/compare.js';
 import { KeyCount } from '../operations/transactions/key-count.js';
-import { sequentialKeySpan } from '../operations/transactions/sequential-keys.js';
-import { isSpan, isWithin, stepsOn, type PlainStep } from '../operations/transactions/walk.js';
+import { sequentialKey } from '../operations/transactions/sequential-keys.js';
+import { isSpan, isWithin, stepsOn, writesValue, type PlainStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { Heavy } from './reads.js';
 
@@ -178,8 +178,8 @@ class Results {
   private readonly put = new Set<ByteString>();
   private readonly deleted = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
-  /** For each prefix, the generated sequential keys not yet matched to a step. */
-  private readonly sequential = new Map<ByteString, IterableIterator<KeyRecord>>();
+  /** The number of keys that the steps so far have changed, which is the position of the next one. */
+  private changed = 0;
 
   constructor(before: Revision, after: Revision, reader: Reader) {
     this.before = before;
@@ -192,6 +192,7 @@ class Results {
     for (const step of steps) {
       const result = yield* this.resultOf(step);
       if (result !== undefined) results.push(result);
+      this.changed += writesValue(step) ? 1 : (result?.count ?? 0);
     }
     return results;
   }
@@ -205,7 +206,7 @@ class Results {
         this.put.add(step.key);
         return { count: 0, more: false, records: yield* this.reader.key(step.key, this.after) };
       case 'putStamped':
-        return { count: 0, more: false, records: yield* this.nextSequential(step.prefix) };
+        return { count: 0, more: false, records: [this.stamped(step)] };
       case 'delete': {
         const { key } = step;
         const count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.before, true)).length;
@@ -232,26 +233,11 @@ class Results {
     }
   }
 
-  /** The next sequential key that this revision generated for a prefix. */
-  private *nextSequential(prefix: ByteString): Reading<KeyRecord[]> {
-    let left = this.sequential.get(prefix);
-    if (left === undefined) {
-      const span = {
-        ...sequentialKeySpan(prefix, this.after),
-        limit: Infinity,
-        reverse: false,
-        keysOnly: false,
-      };
-      const keyLength = prefix.length + kvLimits.stampBytes;
-      const isGenerated = (key: ByteString, { modRevision }: KeyRecord) =>
-        key.length === keyLength && modRevision === this.after;
-      left = (yield* this.reader.span(span, this.after, isGenerated)).records.values();
-      this.sequential.set(prefix, left);
-    }
-    const { value: record } = left.next() as IteratorResult<KeyRecord, undefined>;
-    if (record === undefined) return [];
-    this.put.add(record.key);
-    return [record];
+  /** The record that a stamped put created. It follows from the revision and the earlier steps, without a read. */
+  private stamped({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
+    const key = sequentialKey(prefix, this.after, this.changed);
+    this.put.add(key);
+    return { key, value, createRevision: this.after, modRevision: this.after, version: 1, leaseId };
   }
 
   /** Merges the prior records that earlier steps did not touch with the records that they put. */

@@ -12,11 +12,6 @@ export function sequentialKey(prefix: ByteString, revision: Revision, sub: numbe
   return prefix + revision.toString(16).padStart(revisionDigits, '0') + suffix;
 }
 
-/** The span of all sequential keys that one revision can generate for a prefix. */
-export function sequentialKeySpan(prefix: ByteString, revision: Revision): KeySpan {
-  return { start: sequentialKey(prefix, revision, 0), end: `${sequentialKey(prefix, revision, 0xffff)}\x00` };
-}
-
 /**
  * The span of all keys with a prefix. An explicit write anywhere in it could collide with a sequential key.
  */

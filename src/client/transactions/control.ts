@@ -1,0 +1,41 @@
+// Internal control over the scope of `transact`, for `kvorum/kit`: savepoints, and a commit that the caller
+// sends itself.
+
+import * as check from '../arguments.js';
+import type { Transaction, TransactionResult, TransactionScope } from './types.js';
+
+/** `results` are those of the extra steps. Reading them throws RESULT_GONE if history was compacted. */
+export interface DetachedResult extends TransactionResult {
+  /** The reads and the extra compares held, but a compare given to `expect` did not. */
+  readonly unmet: boolean;
+}
+
+/**
+ * Commits a detached attempt together with `extra` compares and steps, which must not write the attempt's
+ * keys. It may be called repeatedly. The signal and deadline of `transact` do not apply to it.
+ */
+export type DetachedCommit = (extra: Transaction, timeoutMs?: number) => Promise<DetachedResult>;
+
+export interface ScopeSize {
+  /** The compares and steps that the commit would have. */
+  readonly operations: number;
+  readonly bytes: number;
+  readonly expectations: number;
+}
+
+export interface ScopeControl {
+  /** Returns a function that drops all later writes and expectations. Later reads are still compared. */
+  savepoint(): () => void;
+  size(): ScopeSize;
+  /** Makes `transact` commit nothing. Call the result only after `transact` has resolved. */
+  detach(): DetachedCommit;
+}
+
+export const scopeControl = Symbol('kvorum.scopeControl');
+
+/** Throws INVALID_ARGUMENT unless `scope` is the argument of a `transact` function. */
+export function controlOf(scope: TransactionScope): ScopeControl {
+  const control = (scope as { [scopeControl]?: ScopeControl })[scopeControl];
+  if (control === undefined) throw check.invalid('expected the scope of a transact function');
+  return control;
+}
