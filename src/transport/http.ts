@@ -1,6 +1,6 @@
 // A minimal HTTP router for the node's address. It finds a request's handler, reads the body up to a limit
 // and responds to invalid requests. It never buffers more than that limit, and always responds, even if the
-// handler fails.
+// handler fails. Paths of a mounted API are passed to `api-mounts.ts`.
 
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import type { Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
 import { codeHeader } from '../wire/clients/rejection.js';
+import type { ApiMounts } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -39,8 +40,10 @@ export interface HttpOptions {
   readonly routes: HttpRoutes;
   readonly report: Report<TransportEvent>;
   readonly bodyBytesMax: number;
-  /** How long a response may stall because the client is not reading it. */
+  /** How long a body may take to arrive, and a response may stall because the client is not reading it. */
   readonly timeoutMs: number;
+  /** Serves the paths that are not in `routes`. */
+  readonly apis?: ApiMounts;
 }
 
 /** How much of an unknown path a 404 response echoes. */
@@ -52,8 +55,8 @@ const shownLengthMax = 100;
  */
 export class HttpDispatcher {
   private readonly options: HttpOptions;
-  /** The pending response of each connection. */
-  private readonly pending = new WeakMap<Socket, ServerResponse>();
+  /** The latest response of each connection. */
+  private readonly latest = new WeakMap<Socket, ServerResponse>();
   /** Connections that pipelined. They close after the pending response, and further requests are ignored. */
   private readonly ending = new WeakSet<Socket>();
 
@@ -64,8 +67,8 @@ export class HttpDispatcher {
   take(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     if (this.ending.has(socket)) return;
-    const earlier = this.pending.get(socket);
-    if (earlier !== undefined) {
+    const earlier = this.latest.get(socket);
+    if (earlier !== undefined && !isSent(earlier)) {
       // Stop reading, because every queued request would cost memory.
       socket.pause();
       this.ending.add(socket);
@@ -73,10 +76,21 @@ export class HttpDispatcher {
       earlier.once('finish', () => socket.destroySoon());
       return;
     }
-    this.pending.set(socket, response);
-    response.once('close', () => this.pending.delete(socket));
-    void serveRequest(this.options, request, response);
+    this.latest.set(socket, response);
+    const { apis } = this.options;
+    const path = pathOf(request);
+    const handler = apis?.handlerOf(path);
+    if (handler === undefined) void serveRequest(this.options, request, response);
+    else void apis?.serve(handler, request, response, path);
   }
+}
+
+/**
+ * Whether the client may have received the whole response. With TLS, its next request can arrive before Node
+ * reports the last write as finished. A response without a socket is finished, or waits behind another.
+ */
+function isSent(response: ServerResponse): boolean {
+  return response.writableEnded && (response.socket !== null || response.writableFinished);
 }
 
 /** Responds to one request. Never rejects. */
@@ -92,7 +106,9 @@ async function serveRequest(
   };
   try {
     const { handler, method } = routeOf(options.routes, path, request.method ?? '');
-    const body = await bodyOf(request, options.bodyBytesMax);
+    // Without a listener for `checkContinue`, Node has sent this already.
+    if (options.apis !== undefined && request.headers.expect !== undefined) response.writeContinue();
+    const body = await bodyOf(request, options);
     // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
@@ -108,7 +124,9 @@ async function serveRequest(
 }
 
 export function pathOf(request: IncomingMessage): string {
-  return (request.url ?? '/').split('?', 1)[0] as string;
+  const url = request.url ?? '/';
+  const end = url.indexOf('?');
+  return end === -1 ? url : url.slice(0, end);
 }
 
 /**
@@ -169,7 +187,8 @@ function routeOf(routes: HttpRoutes, path: string, method: string): Route {
 }
 
 /** Reads the whole body; `undefined` if the client aborts. */
-function bodyOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | undefined> {
+function bodyOf(request: IncomingMessage, options: HttpOptions): Promise<Uint8Array | undefined> {
+  const { bodyBytesMax: bytesMax, timeoutMs } = options;
   const tooLarge = (): HttpRejection =>
     new HttpRejection(413, `the body is over the limit of ${bytesMax} bytes; send less`);
   const announced = Number(request.headers['content-length'] ?? 0);
@@ -177,6 +196,11 @@ function bodyOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array 
   return new Promise((resolve, reject) => {
     const parts: Buffer[] = [];
     let bytes = 0;
+    const timer = setTimeout(
+      () => reject(new HttpRejection(408, `the body did not arrive within ${timeoutMs} ms`)),
+      timeoutMs,
+    ).unref();
+    request.on('close', () => clearTimeout(timer));
     request.on('data', (part: Buffer) => {
       bytes += part.length;
       if (bytes <= bytesMax) {

@@ -8,7 +8,8 @@ export interface TransportLimits {
   /** Inbound links from authenticated members. */
   readonly membersMax: number;
   /**
-   * Unauthenticated, closing and plain HTTP connections. Above this limit the longest-idle one is evicted.
+   * Unauthenticated and closing connections, and HTTP connections that no API has admitted. Above this limit
+   * the longest-idle one is evicted.
    */
   readonly strangersMax: number;
   /** Unsent bytes per link. A message that would exceed the limit is dropped. */
@@ -42,6 +43,14 @@ export interface TransportLimits {
   readonly handshakesMax: number;
   /** The largest plain HTTP request body. A larger one is rejected with 413. */
   readonly httpBodyBytesMax: number;
+  /** The request line and headers. A range request names three keys of 4,096 percent-encoded bytes. */
+  readonly httpHeadBytesMax: number;
+  /** How long an HTTP connection may be idle between requests. Longer than the 60 s of common proxies. */
+  readonly httpIdleTimeoutMs: number;
+  /** The body of a request to a mounted API must complete, or grow by 64 KiB, within this time. */
+  readonly apiBodyTimeoutMs: number;
+  /** How long the response of a mounted API may stall because the caller is not reading it. */
+  readonly apiStallTimeoutMs: number;
 }
 
 export const defaultTransportLimits: TransportLimits = {
@@ -63,4 +72,8 @@ export const defaultTransportLimits: TransportLimits = {
   httpTimeoutMs: 5_000,
   handshakesMax: 32,
   httpBodyBytesMax: 64 * 1_024,
+  httpHeadBytesMax: 32 * 1_024,
+  httpIdleTimeoutMs: 65_000,
+  apiBodyTimeoutMs: 10_000,
+  apiStallTimeoutMs: 15_000,
 };

@@ -3,15 +3,23 @@
 // owner without reading their messages. Every connection gets a response or is closed, and the connection
 // limits are never exceeded.
 
-import { createServer, type IncomingMessage, type Server } from 'node:http';
+import {
+  createServer,
+  IncomingMessage,
+  type Server,
+  type ServerOptions,
+  type ServerResponse,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
 import type { Report } from '../base/env.js';
+import { KvorumError } from '../base/errors.js';
 import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
 import type { TransportEvent } from './events.js';
 import { Admission, originOf, type NoSlotReason, type SlotKind } from './admission.js';
+import { ApiMounts } from './api-mounts.js';
 import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
@@ -35,7 +43,24 @@ export interface ListenerOptions {
 /** How many unauthenticated connections are closed when file descriptors run low. */
 const evictionBatch = 8;
 
+/**
+ * A request whose offer to upgrade to HTTP/2 is ignored. Java's HTTP client makes that offer by default, and
+ * Node would treat the request as an upgrade, without reading its body.
+ */
+class ListenerRequest extends IncomingMessage {
+  declare private isUpgrade: boolean;
+
+  get upgrade(): boolean {
+    return this.isUpgrade && this.headers.upgrade !== 'h2c';
+  }
+
+  set upgrade(isUpgrade: boolean) {
+    this.isUpgrade = isUpgrade;
+  }
+}
+
 export class Listener {
+  readonly apis: ApiMounts;
   private readonly options: ListenerOptions;
   private readonly server: Server;
   private readonly secure: SecureServer | undefined;
@@ -45,11 +70,15 @@ export class Listener {
   constructor(options: ListenerOptions) {
     this.options = options;
     const { limits, security, report } = options;
-    const http = {
+    const http: ServerOptions = {
       noDelay: true,
-      requestTimeout: limits.httpTimeoutMs,
+      IncomingMessage: ListenerRequest,
+      maxHeaderSize: limits.httpHeadBytesMax,
+      keepAliveTimeout: limits.httpIdleTimeoutMs,
+      // The time limit of a body depends on its route, so the code that reads the body enforces it.
+      requestTimeout: 0,
       headersTimeout: limits.httpTimeoutMs,
-      // How often Node checks the two timeouts above.
+      // How often Node checks the timeout of the headers.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
     if (security !== undefined) {
@@ -61,6 +90,13 @@ export class Listener {
     }
     this.server = this.secure?.server ?? createServer(http);
     this.admission = new Admission(limits);
+    this.apis = new ApiMounts({
+      limits,
+      report,
+      isSecure: security !== undefined,
+      identityOf: (socket) => this.secure?.verifiedPeerOf(socket)?.identity,
+      admit: (socket) => this.admit(socket, 'client'),
+    });
     this.server.on('connection', (socket: Socket) => this.arrive(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -83,18 +119,21 @@ export class Listener {
     const { host, port, report, limits, routes } = this.options;
     const { httpBodyBytesMax: bodyBytesMax, httpTimeoutMs: timeoutMs } = limits;
     // `listen` may be retried after a DNS failure.
-    this.server.removeAllListeners('request');
-    const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs });
-    this.server.on('request', (request, response) => {
+    this.server.removeAllListeners('request').removeAllListeners('checkContinue');
+    const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs, apis: this.apis });
+    const take = (request: IncomingMessage, response: ServerResponse): void => {
       this.admission.touch(this.tcpSocketOf(request.socket));
       http.take(request, response);
-    });
+    };
+    // A caller that sends `Expect: 100-continue` is asked for its body only when the body is read.
+    this.server.on('request', take).on('checkContinue', take);
     return listenOn(this.server, { host, port, report });
   }
 
-  /** Gives an identified connection a slot. Returns the reason if none is free. */
-  admit(socket: Socket, kind: SlotKind): NoSlotReason | undefined {
-    return this.admission.admit(this.tcpSocketOf(socket), kind);
+  /** Gives an identified connection a slot. Returns the error if none is free. */
+  admit(socket: Socket, kind: SlotKind): KvorumError | undefined {
+    const reason = this.admission.admit(this.tcpSocketOf(socket), kind);
+    return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
   }
 
   /** Frees the slot of a closing socket. It can then be evicted like an unauthenticated one. */
@@ -114,6 +153,7 @@ export class Listener {
 
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   close(): Promise<void> {
+    this.apis.abortAll();
     return new Promise((resolve) => {
       // The only possible error is that the server was not listening.
       this.server.close(() => resolve());
@@ -171,4 +211,19 @@ export class Listener {
 function kindOf(path: string): SlotKind | undefined {
   if (path === '/raft') return 'member';
   return path === '/client' ? 'client' : undefined;
+}
+
+/** Builds the error for a client that gets no slot. The message must fit into a WebSocket close reason. */
+function clientLimitError(
+  reason: NoSlotReason,
+  limits: TransportLimits,
+  { remoteAddress }: Socket,
+): KvorumError {
+  const { clientsMax, addressClientsMax } = limits;
+  const message =
+    reason === 'full'
+      ? `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
+      : `${originOf(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
+  const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
+  return new KvorumError('OVERLOADED', message, { details });
 }

@@ -2,14 +2,15 @@
 // assigns link ids. For each link the handler sees one open event, the messages in order, and at most one
 // close event. Messages may be lost when a link breaks, and remote misbehavior never throws into the node.
 
-import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import { assert, defined } from '../base/assert.js';
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
-import { KvorumError } from '../base/errors.js';
-import { originOf, type NoSlotReason, type SlotKind } from './admission.js';
+import type { KvorumError } from '../base/errors.js';
+import type { ApiHandler } from '../base/http.js';
+import { originOf, type SlotKind } from './admission.js';
+import type { ApiConnection } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
@@ -93,6 +94,11 @@ export class WebSocketNetwork implements Network {
     this.handler = handler;
   }
 
+  /** Serves an HTTP API at `prefix`, such as `/v1`, and at every path under it. */
+  mount(prefix: string, handler: ApiHandler): void {
+    this.listener.apis.mount(prefix, handler);
+  }
+
   /**
    * Starts accepting. Rejects with `CONFIG`, naming the host, the port and a remedy, if the address cannot be
    * bound.
@@ -157,9 +163,9 @@ export class WebSocketNetwork implements Network {
   admit(link: LinkId): KvorumError | undefined {
     const open = this.links.get(link);
     if (open?.inboundKind === undefined) return undefined;
-    const reason = this.listener.admit(open.socket, open.inboundKind);
+    const error = this.listener.admit(open.socket, open.inboundKind);
     open.isMember = open.inboundKind === 'member';
-    return reason === undefined ? undefined : clientLimitError(reason, this.limits, open.socket);
+    return error;
   }
 
   pause(link: LinkId, waitingBytes: number): void {
@@ -298,15 +304,16 @@ export class WebSocketNetwork implements Network {
   private enforceBufferBudget(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
     if (process.memoryUsage().arrayBuffers < bytesMax / 2) return;
-    const eviction = selectEvictions(this.boundedLinks(), bytesMax);
+    const eviction = selectEvictions(this.bufferHolders(), bytesMax);
     if (eviction === undefined) return;
     const { heldBytes, holders } = eviction;
-    for (const link of holders)
-      link.drop('the shared buffer limit was exceeded, and this connection was among the largest');
+    for (const holder of holders)
+      holder.drop('the shared buffer limit was exceeded, and this connection was among the largest');
     this.report({ kind: 'buffersFull', heldBytes, bytesMax, closed: holders.length });
   }
 
-  private *boundedLinks(): Iterable<Link> {
+  private *bufferHolders(): Iterable<Link | ApiConnection> {
+    yield* this.listener.apis.connections;
     for (const link of this.links.values()) {
       if (link.inboundKind !== undefined && !link.isMember) yield link;
     }
@@ -339,19 +346,4 @@ export class WebSocketNetwork implements Network {
     );
     clearTimeout(timer);
   }
-}
-
-/** Builds the error for a client that gets no slot. The message must fit into a WebSocket close reason. */
-function clientLimitError(
-  reason: NoSlotReason,
-  limits: TransportLimits,
-  { remoteAddress }: Socket,
-): KvorumError {
-  const { clientsMax, addressClientsMax } = limits;
-  const message =
-    reason === 'full'
-      ? `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
-      : `${originOf(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
-  const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
-  return new KvorumError('OVERLOADED', message, { details });
 }

@@ -1,0 +1,51 @@
+// The interface between the node's HTTP listener and the APIs that are mounted on it. It has no sockets and no
+// timers, so the simulator can call an API directly. The listener's side is `transport/api-exchange.ts`.
+
+import type { Identity, Origin } from './env.js';
+
+export interface ApiRequest {
+  /** As sent. A response to HEAD is sent without its body. */
+  readonly method: string;
+  /** As sent, without the query: neither decoded nor normalised. */
+  readonly path: string;
+  /** What follows the `?`, as sent; empty if there is none. */
+  readonly query: string;
+  /** Keyed by lower-case name. Each character of a value is one byte. */
+  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
+  /** Whether the connection uses TLS. */
+  readonly isSecure: boolean;
+  /** From the connection's verified certificate, if it has one. */
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
+  /**
+   * Aborts if the caller disconnects, or the node stops, before the response is complete. It is created on
+   * first use, which takes a few microseconds.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Counts the connection as a client, so that it is not evicted like an unauthenticated one. Call it once the
+   * caller is authenticated. Throws `OVERLOADED` at the node's or the address's limit of clients.
+   */
+  admit(): void;
+  /**
+   * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and
+   * with `ABORTED` if the caller disconnects. A body that is not read is discarded.
+   */
+  body(bytesMax: number): Promise<Uint8Array>;
+}
+
+export interface ApiResponse {
+  readonly status: number;
+  /** With lower-case names. The listener adds `content-length` and `connection`. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array | undefined;
+  /**
+   * A streamed body, instead of `body`. The next part is requested only when the connection can take it, and a
+   * caller that stops reading is disconnected. A stream that waits must end when the request's signal aborts.
+   * It may never be started, so it must acquire its resources in its first step.
+   */
+  readonly stream?: AsyncIterable<string | Uint8Array> | undefined;
+}
+
+/** A rejection is logged as a bug, and the connection is closed without a response. */
+export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;

@@ -1,0 +1,221 @@
+// One request to a mounted API and its response, on a node:http connection. It bounds the size and the time of
+// the request's body, and disconnects a caller that does not read the response.
+
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Identity, Origin } from '../base/env.js';
+import { KvorumError } from '../base/errors.js';
+import type { ApiRequest, ApiResponse } from '../base/http.js';
+import type { TransportLimits } from './limits.js';
+
+/** What all requests of one connection share. */
+export interface ApiCaller {
+  readonly isSecure: boolean;
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
+  admit(): void;
+}
+
+type ExchangeLimits = Pick<TransportLimits, 'apiBodyTimeoutMs' | 'apiStallTimeoutMs'>;
+
+/** A body must grow by this much in every `apiBodyTimeoutMs`, until it is complete. */
+const bodyProgressBytesMin = 64 * 1_024;
+/**
+ * How long an unread body is discarded after the response. Closing a socket with unread input resets the
+ * connection, and the caller would lose the response.
+ */
+const lingerMs = 2_000;
+/** Longer text is written as bytes, because the shared buffer budget looks at off-heap memory first. */
+const textLengthMax = 16 * 1_024;
+const noBytes = new Uint8Array(0);
+
+export class ApiExchange implements ApiRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly query: string;
+  readonly headers: ApiRequest['headers'];
+  readonly isSecure: boolean;
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
+  /** The bytes of the request's body that are in memory. */
+  bodyBytes = 0;
+  private readonly request: IncomingMessage;
+  private readonly response: ServerResponse;
+  private readonly caller: ApiCaller;
+  private readonly limits: ExchangeLimits;
+  private controller: AbortController | undefined;
+  private isAborted = false;
+
+  constructor(
+    request: IncomingMessage,
+    response: ServerResponse,
+    path: string,
+    caller: ApiCaller,
+    limits: ExchangeLimits,
+  ) {
+    this.method = request.method ?? '';
+    this.path = path;
+    this.query = (request.url ?? '').slice(path.length + 1);
+    this.headers = request.headers;
+    this.isSecure = caller.isSecure;
+    this.identity = caller.identity;
+    this.remote = caller.remote;
+    this.request = request;
+    this.response = response;
+    this.caller = caller;
+    this.limits = limits;
+  }
+
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.isAborted) this.controller.abort();
+    return this.controller.signal;
+  }
+
+  admit(): void {
+    this.caller.admit();
+  }
+
+  body(bytesMax: number): Promise<Uint8Array> {
+    if (!this.hasBody) return Promise.resolve(noBytes);
+    if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    if (this.request.destroyed) return Promise.reject(disconnected());
+    if (this.headers['expect'] !== undefined) this.response.writeContinue();
+    return new Promise((resolve, reject) => this.readBody(bytesMax, resolve, reject));
+  }
+
+  /** Aborts the signal, and closes the connection after the response. */
+  abort(): void {
+    this.isAborted = true;
+    this.controller?.abort();
+  }
+
+  /** Sends the response. For a stream, returns a promise that settles when the stream has ended. */
+  send({ status, headers, body = '', stream }: ApiResponse): Promise<void> | undefined {
+    const { request, response } = this;
+    this.bodyBytes = 0;
+    if (request.socket.destroyed) return undefined;
+    // A flat list is the form of headers that Node writes with the least work.
+    const fields: string[] = [];
+    for (const name in headers) fields.push(name, headers[name] as string);
+    const isUnread = this.hasBody && !request.complete;
+    if (isUnread || this.isAborted) fields.push('connection', 'close');
+    if (stream !== undefined && this.method !== 'HEAD') {
+      response.writeHead(status, fields).flushHeaders();
+      return this.pump(stream);
+    }
+    const payload = sendable(body);
+    if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
+    response.writeHead(status, fields);
+    if (isUnread) this.endAfterBody(payload);
+    else this.end(payload);
+    return undefined;
+  }
+
+  private get hasBody(): boolean {
+    const length = this.headers['content-length'];
+    return length === undefined ? this.headers['transfer-encoding'] !== undefined : length !== '0';
+  }
+
+  private readBody(bytesMax: number, resolve: (body: Buffer) => void, reject: (error: Error) => void): void {
+    const { request } = this;
+    const { apiBodyTimeoutMs } = this.limits;
+    let buffer: Buffer | undefined;
+    let bytes = 0;
+    let checkedBytes = 0;
+    const fail = (error: KvorumError): void => {
+      clearTimeout(timer);
+      request.off('data', onData).off('end', onEnd).pause();
+      buffer = undefined;
+      reject(error);
+    };
+    const timer = setTimeout(() => {
+      if (bytes - checkedBytes < bodyProgressBytesMin) return fail(tooSlow(apiBodyTimeoutMs));
+      checkedBytes = bytes;
+      timer.refresh();
+    }, apiBodyTimeoutMs);
+    // Parts are copied into one buffer, because a list of one-byte chunks would take a hundred times their size.
+    const onData = (part: Buffer): void => {
+      if (bytes + part.length > bytesMax) return fail(tooLarge(bytesMax));
+      buffer = buffer === undefined ? part : appended(buffer, bytes, part, bytesMax);
+      bytes += part.length;
+      this.bodyBytes = buffer.length;
+    };
+    const onEnd = (): void => {
+      clearTimeout(timer);
+      resolve(buffer?.length === bytes ? buffer : (buffer ?? Buffer.alloc(0)).subarray(0, bytes));
+    };
+    request.on('data', onData).on('end', onEnd);
+    request.on('error', () => fail(disconnected()));
+  }
+
+  private end(payload?: string | Uint8Array): void {
+    const { socket } = this.request;
+    this.response.end(payload);
+    // Node destroys the socket when its writes make no progress for this long.
+    if (socket.writableLength > 0) socket.setTimeout(this.limits.apiStallTimeoutMs);
+  }
+
+  private endAfterBody(payload: string | Uint8Array): void {
+    const { request, response } = this;
+    response.flushHeaders();
+    response.write(payload);
+    const timer = setTimeout(() => request.socket.destroy(), lingerMs);
+    request.socket.once('close', () => clearTimeout(timer));
+    request.once('end', () => response.end()).resume();
+  }
+
+  private async pump(stream: AsyncIterable<string | Uint8Array>): Promise<void> {
+    const { socket } = this.request;
+    for await (const part of stream) {
+      if (!socket.destroyed && !this.response.write(sendable(part))) await this.drained();
+      if (socket.destroyed) return;
+    }
+    if (this.isAborted) this.response.once('finish', () => socket.destroySoon());
+    this.end();
+  }
+
+  /** Resolves when the connection can take more, or has closed. */
+  private drained(): Promise<void> {
+    const { response } = this;
+    const { socket } = this.request;
+    socket.setTimeout(this.limits.apiStallTimeoutMs);
+    return new Promise((resolve) => {
+      const done = (): void => {
+        response.off('drain', done);
+        socket.off('close', done).setTimeout(0);
+        resolve();
+      };
+      response.on('drain', done);
+      socket.on('close', done);
+    });
+  }
+}
+
+function sendable(part: string | Uint8Array): string | Uint8Array {
+  return typeof part === 'string' && part.length > textLengthMax ? Buffer.from(part) : part;
+}
+
+/** Appends `part` to the first `used` bytes of `buffer`, which is replaced by a larger one if it is full. */
+function appended(buffer: Buffer, used: number, part: Buffer, bytesMax: number): Buffer {
+  let target = buffer;
+  if (used + part.length > buffer.length) {
+    target = Buffer.allocUnsafe(Math.min(2 * (used + part.length), bytesMax));
+    buffer.copy(target, 0, 0, used);
+  }
+  part.copy(target, used);
+  return target;
+}
+
+function tooLarge(bytesMax: number): KvorumError {
+  const message = `the request body is over the limit of ${bytesMax} bytes; send less in one request`;
+  return new KvorumError('TOO_LARGE', message, { details: { bytesMax } });
+}
+
+function tooSlow(timeoutMs: number): KvorumError {
+  const message = `the request body arrived too slowly (under ${bodyProgressBytesMin} bytes in ${timeoutMs} ms); retry`;
+  return new KvorumError('TIMEOUT', message, { details: { timeoutMs, part: 'body' } });
+}
+
+function disconnected(): KvorumError {
+  return new KvorumError('ABORTED', 'the caller disconnected before the request body was complete');
+}

@@ -1,0 +1,123 @@
+// The APIs that are mounted on the node's listener, and the connections that use them. Unlike the fixed routes
+// of `http.ts`, an API can admit its connections as clients, read large bodies and stream its responses.
+
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Identity, Origin, Report } from '../base/env.js';
+import type { KvorumError } from '../base/errors.js';
+import type { ApiHandler } from '../base/http.js';
+import { originOf } from './admission.js';
+import { ApiExchange, type ApiCaller } from './api-exchange.js';
+import type { BufferHolder } from './buffer-budget.js';
+import type { TransportEvent } from './events.js';
+import type { TransportLimits } from './limits.js';
+
+export interface ApiMountsOptions {
+  readonly limits: TransportLimits;
+  readonly report: Report<TransportEvent>;
+  readonly isSecure: boolean;
+  readonly identityOf: (socket: Socket) => Identity | undefined;
+  /** Gives the connection a client slot. Returns the error if none is free. */
+  readonly admit: (socket: Socket) => KvorumError | undefined;
+}
+
+/** A connection that has sent a request to an API. */
+export class ApiConnection implements ApiCaller, BufferHolder {
+  readonly isSecure: boolean;
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
+  /** The request whose response has not ended yet. */
+  exchange: ApiExchange | undefined;
+  private readonly socket: Socket;
+  private readonly options: ApiMountsOptions;
+  private isAdmitted = false;
+
+  constructor(socket: Socket, options: ApiMountsOptions) {
+    this.isSecure = options.isSecure;
+    this.identity = options.identityOf(socket);
+    this.remote = originOf(socket.remoteAddress);
+    this.socket = socket;
+    this.options = options;
+  }
+
+  get heldBytes(): number {
+    return this.socket.destroyed ? 0 : this.socket.writableLength + (this.exchange?.bodyBytes ?? 0);
+  }
+
+  admit(): void {
+    if (this.isAdmitted) return;
+    const error = this.options.admit(this.socket);
+    if (error !== undefined) throw error;
+    this.isAdmitted = true;
+  }
+
+  drop(): void {
+    this.socket.destroy();
+  }
+}
+
+export class ApiMounts {
+  private readonly options: ApiMountsOptions;
+  private readonly mounts: { readonly prefix: string; readonly handler: ApiHandler }[] = [];
+  private readonly open = new Map<Socket, ApiConnection>();
+
+  constructor(options: ApiMountsOptions) {
+    this.options = options;
+  }
+
+  get connections(): Iterable<ApiConnection> {
+    return this.open.values();
+  }
+
+  /** Serves `prefix` itself and every path under it. A prefix has no slash at its end: `/v1`. */
+  mount(prefix: string, handler: ApiHandler): void {
+    this.mounts.push({ prefix, handler });
+  }
+
+  handlerOf(path: string): ApiHandler | undefined {
+    for (const { prefix, handler } of this.mounts) {
+      if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/'))
+        return handler;
+    }
+    return undefined;
+  }
+
+  /** Responds to one request. Never rejects. */
+  async serve(
+    handler: ApiHandler,
+    request: IncomingMessage,
+    response: ServerResponse,
+    path: string,
+  ): Promise<void> {
+    const connection = this.connectionOf(request.socket);
+    const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
+    connection.exchange = exchange;
+    try {
+      const streaming = exchange.send(await handler(exchange));
+      if (streaming !== undefined) await streaming;
+    } catch (error) {
+      // No status is sent, because any status would claim an outcome that is not known here.
+      this.options.report({ kind: 'httpRequestFailed', path, error: (error as Error).message });
+      exchange.abort();
+      connection.drop();
+    }
+    if (connection.exchange === exchange) connection.exchange = undefined;
+  }
+
+  /** Asks all running requests to end, because the listener is closing. */
+  abortAll(): void {
+    for (const { exchange } of this.open.values()) exchange?.abort();
+  }
+
+  private connectionOf(socket: Socket): ApiConnection {
+    const known = this.open.get(socket);
+    if (known !== undefined) return known;
+    const connection = new ApiConnection(socket, this.options);
+    this.open.set(socket, connection);
+    socket.once('close', () => {
+      this.open.delete(socket);
+      connection.exchange?.abort();
+    });
+    return connection;
+  }
+}
