@@ -111,7 +111,7 @@ function endOfVersion(body: Buffer, at: number): number | string {
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
   const next = at + headBytes + keyBytes;
-  if (kind !== written && kind !== deleted) return `a version has the unknown kind ${kind}`;
+  if (kind !== written && kind !== deleted) return `a key version has the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
   if (next + (kind === written ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
   if (kind === deleted) return next;

@@ -28,7 +28,10 @@ export class AscendingMap<Value extends object> {
 
   /** `number` must exceed every key set since the map was last empty. */
   set(number: number, value: Value): void {
-    assert(this.end === 0 || number > (this.numbers[this.end - 1] as number), 'numbers must ascend');
+    assert(
+      this.end === 0 || number > (this.numbers[this.end - 1] as number),
+      'AscendingMap keys must be inserted in ascending order',
+    );
     this.numbers[this.end] = number;
     this.items[this.end++] = value;
     this.count++;

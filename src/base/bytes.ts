@@ -122,7 +122,10 @@ export function writeWord(target: Uint8Array, value: number, at: number): void {
 /** Writes an integer of 0 .. 2^53-1 in 8 bytes, big endian. */
 export function writeNumber(target: Buffer, value: number, offset: number): void {
   const isWord = value >>> 0 === value;
-  assert((isWord || value >= 0) && offset + 8 <= target.length, 'a number does not fit into its record');
+  assert(
+    (isWord || value >= 0) && offset + 8 <= target.length,
+    'a number is too large for its fixed-width field',
+  );
   writeWord(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
   writeWord(target, value | 0, offset + 4);
 }

@@ -237,7 +237,7 @@ function untrustedError(
     cause = ', and its authority key identifier names another certificate of that CA: reissue it';
   } else if (namesakes.length > 0) {
     // `kvorum cert init` and `kvorum cert rotate` give every CA of a cluster the same name.
-    cause = ', another one of the same name: compare them with kvorum cert show';
+    cause = ', a different CA with the same name: compare them with kvorum cert show';
   } else if (isSelfIssued(top)) {
     cause = top === leaf ? ': it is self-signed' : `: add that root to ${caSource} to trust it`;
   }

@@ -79,9 +79,9 @@ const untrusted = 'its CA is not trusted here';
 const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
 /** Descriptions of OpenSSL's chain verification errors. */
 const chainFaults: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'it has expired, or its CA has',
+  CERT_HAS_EXPIRED: 'the certificate or its CA has expired',
   CERT_NOT_YET_VALID: 'it is not valid yet, by the clock of this machine',
-  INVALID_PURPOSE: 'its key usage does not allow this side of a connection',
+  INVALID_PURPOSE: 'its key usage does not allow this TLS role (client or server)',
   DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
   SELF_SIGNED_CERT_IN_CHAIN: untrusted,
   UNABLE_TO_GET_ISSUER_CERT: untrusted,

@@ -111,7 +111,7 @@ function measuresOf(
 function describeEnough(stats: ChaosStats, leadership: LeadershipAnalysis): string {
   const writes = formatCount(stats.acknowledgedWrites, 'write');
   const reads = formatCount(stats.acknowledgedReads, 'read');
-  return `Enough was tested: ${writes} and ${reads} acknowledged, ${describeChanges(leadership)}.`;
+  return `Coverage is sufficient: ${writes} and ${reads} acknowledged, ${describeChanges(leadership)}.`;
 }
 
 function describeChanges(leadership: LeadershipAnalysis): string {
@@ -139,7 +139,7 @@ function describeShortfall(
     const when = `began at ${formatRunTime((fromNs - loadFromNs) / 1e6)} and lasted ${formatDuration((toNs - fromNs) / 1e6)}`;
     why = `There was no leader for ${formatPercent(1 - ledShare)} of the time. The longest gap ${when}: ${reason}.`;
   }
-  return `Too little was tested to rely on the result: ${facts.join(', ')}. ${why}`;
+  return `Coverage is too low to rely on the result: ${facts.join(', ')}. ${why}`;
 }
 
 /** A node that is unresponsive for less than this time has only sent one status response late. */

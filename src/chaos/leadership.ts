@@ -81,7 +81,7 @@ function changeOf(last: Leadership, next: Leadership, observations: Observations
   const nodeStatus = (): string =>
     describeNode(last.node, Math.max(last.fromNs, ledNs - beforeNs), lostNs, observations);
   const reason =
-    faults === undefined ? `no fault obstructed ${last.node}; ${nodeStatus()}` : describeFaults(faults);
+    faults === undefined ? `no fault was active on ${last.node}; ${nodeStatus()}` : describeFaults(faults);
   return {
     atNs: next.fromNs,
     from: last.node,

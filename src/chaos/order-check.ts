@@ -62,7 +62,7 @@ export function orderRevisionBounds(records: readonly OrderRecord[]): {
 
 function problemOf({ left, orders }: Inventory): string | undefined {
   if (left.length === 0 && orders === 0) return undefined;
-  const description = `${left.join(', ')} in stock and ${orders} ordered`;
+  const description = `${left.join(', ')} items in stock and ${orders} ordered`;
   if (left.some((pieces) => !(pieces >= 0))) return `${description}: an item was oversold`;
   const sum = left.reduce((all, pieces) => all + pieces, orders);
   return sum === totalStock ? undefined : `${description}: the total is ${sum}, expected ${totalStock}`;

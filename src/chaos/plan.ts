@@ -86,7 +86,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   isolate: {
-    words: 'one node is cut off from the other nodes, but not from clients',
+    words: 'one node is partitioned from the other nodes, while clients can still reach it',
     group: 'network',
     weight: 3,
     ms: [1_000, 8_000],
@@ -196,7 +196,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   'torn-tail': {
-    words: 'SIGKILL, then the unsynced end of the log is lost or garbled, fully or partly',
+    words: 'SIGKILL, then some or all of the unsynced tail of the log is lost or corrupted',
     group: 'disk',
     weight: 4,
     ms: [200, 3_000],
@@ -207,7 +207,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   damage: {
-    words: 'SIGKILL, then the synced log gets a bit flip or is truncated (at most a minority)',
+    words: 'SIGKILL, then the synced log gets a bit flip or is truncated (on a minority of nodes at most)',
     group: 'disk',
     weight: 2,
     ms: [200, 2_000],
@@ -218,7 +218,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   rot: {
-    words: 'SIGKILL, then a bit is flipped in a LevelDB table (at most a minority)',
+    words: 'SIGKILL, then a bit is flipped in a LevelDB table (on a minority of nodes at most)',
     group: 'disk',
     weight: 1,
     ms: [200, 2_000],

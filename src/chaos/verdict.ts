@@ -129,7 +129,8 @@ function conclude(
     const lost = lostLoad === undefined ? '' : `; ${lostLoad}`;
     return { result: 'interrupted', words: `Cut short: no violation was found (${through}${lost}).` };
   }
-  if (!isEnough) return { result: 'holds', words: `Nothing broke, but little was tested: ${through}.` };
+  if (!isEnough)
+    return { result: 'holds', words: `No violation was found, but coverage is low: ${through}.` };
   const lost = evidence.loss === undefined ? 'lost' : 'in the backup lost';
   return {
     result: 'holds',
@@ -191,11 +192,11 @@ function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosE
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
   if (others < 0 || others > unknown) {
-    const sum = `the store counts ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
+    const sum = `the final revision implies ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }
   const more = `${formatNumber(others)} more, out of ${formatNumber(unknown)} with an unknown outcome`;
-  return { ...check, words: `${description}; the store counts ${more}` };
+  return { ...check, words: `${description}; the final revision implies ${more}` };
 }
 
 /** Checks acknowledged writes against the final reads. */
@@ -315,7 +316,7 @@ function leases({ leased, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
   if (looks === 0)
     return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
-  const description = `${formatCount(revoked + abandoned, 'lease')} with keys, none ended early in ${formatCount(looks, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
+  const description = `${formatCount(revoked + abandoned, 'lease')} with attached keys; none expired early in ${formatCount(looks, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
@@ -328,7 +329,7 @@ function agreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
     leaderships.length === 1
       ? 'one leader, in one term'
       : `one leader in each of ${leaderships.length} terms`;
-  const description = `no two nodes reported different states at the same index; ${led}`;
+  const description = `no two nodes reported different state hashes at the same index; ${led}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 

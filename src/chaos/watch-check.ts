@@ -62,7 +62,7 @@ export function checkWatcherRecords(
       const change = history.changes.get(`${rev} ${k}`);
       if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
       else if (change.v !== v)
-        problems.push(`${c} received value ${change.v} for ${k} at revision ${rev}, expected ${v}`);
+        problems.push(`${c} received the value ${change.v} for ${k} at revision ${rev}, expected ${v}`);
       else if (ret !== null) delaysMs.push(Math.max(0, change.at - ret) / 1e6);
     }
   }

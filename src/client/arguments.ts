@@ -143,7 +143,7 @@ function mayHaveFields(given: object, known: readonly string[]): boolean {
 function bytesOf(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
     if (!loneSurrogate.test(value)) return toBytes(value);
-    throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot encode; pass bytes instead`);
+    throw invalid(`${name} contains an unpaired surrogate, which UTF-8 cannot encode; pass bytes instead`);
   }
   // Not `instanceof`: a proxy of a Uint8Array passes that test but has no bytes.
   if (ArrayBuffer.isView(value)) {
@@ -237,7 +237,7 @@ export function updateResultOf(value: unknown): Uint8Array | undefined {
   // Prevents an unhandled rejection.
   value.catch(() => undefined);
   throw invalid(
-    'the function of an update must return the value itself, not a promise; do asynchronous work before the update, or use get and then put with ifRevision',
+    'the update callback must return the value itself, not a promise; do asynchronous work before the update, or use get and then put with ifRevision',
   );
 }
 
@@ -428,7 +428,7 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
   const isSecure = hasTls || found.some(({ scheme }) => scheme === 'wss');
   const plain = found.findIndex(({ scheme }) => scheme === 'ws');
   if (isSecure && plain >= 0) {
-    const other = hasTls ? 'tls is given' : 'another one begins with wss://';
+    const other = hasTls ? 'tls is given' : 'another endpoint begins with wss://';
     throw invalid(
       `endpoints[${plain}] begins with ws://, which means no TLS, but ${other}; use TLS for all endpoints or for none`,
     );
@@ -540,8 +540,8 @@ export function guardOf(value: unknown): Guard | undefined {
     const { key, token } = readSafely('guard', () => partsOf(value));
     if (key !== undefined && token !== undefined) {
       return {
-        key: keyOf(key, 'key of the guard'),
-        createRevision: revisionOf(token, 'token of the guard', 1),
+        key: keyOf(key, 'guard.key'),
+        createRevision: revisionOf(token, 'guard.token', 1),
       };
     }
   }

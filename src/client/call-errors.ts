@@ -98,7 +98,7 @@ export function connectError(
   const message =
     failure.code === 'IDENTITY'
       ? `${failure.message} (${seen.words}); check the endpoints and the CA (tls.ca)`
-      : `no leader answered within ${timeoutMs} ms (${seen.words}); check the endpoints and that a majority of the nodes is running`;
+      : `no leader responded within ${timeoutMs} ms (${seen.words}); check the endpoints and that a majority of the nodes is running`;
   return withCodeInStack(new KvorumError('UNAVAILABLE', message, { details, cause: failure }));
 }
 

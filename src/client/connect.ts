@@ -105,7 +105,7 @@ function watchTrust(endpoints: readonly string[]): {
     if (isDistrusted) possible.delete(address);
     else if (endpoints.includes(address)) possible.add(address);
     if (possible.size === 0)
-      resolve(new KvorumError('IDENTITY', 'no endpoint is a node that this client trusts'));
+      resolve(new KvorumError('IDENTITY', 'no endpoint presented a certificate that this client trusts'));
   };
   return { onEnded, distrust };
 }

@@ -71,7 +71,7 @@ export class PagedRange implements EntryRange {
       const last = page.records.at(-1);
       if (!page.more || page.records.length >= query.limit) return;
       if (last === undefined)
-        throw new KvorumError('PROTOCOL', 'the node sent an empty page of a longer range');
+        throw new KvorumError('PROTOCOL', 'the node sent an empty page although the range has more keys');
       const rest = restAfter(query, last.key, query.reverse);
       if (rest === undefined) return;
       query = {

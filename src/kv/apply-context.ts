@@ -58,14 +58,14 @@ export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyC
   const { index, term, times } = entry;
   assert(
     times !== undefined || entry.commands.length === 0,
-    () => `entry ${index} has commands but no times`,
+    () => `entry ${index} has commands but no timestamps`,
   );
   const effects = new Hash64(base.stateHigh, base.stateLow).number(index);
   let { clusterTimeMs, wallTimeMs, formatLevel } = base;
   if (times !== undefined) {
     assert(
       Number.isSafeInteger(times.clusterTimeMs) && Number.isSafeInteger(times.wallTimeMs),
-      () => `entry ${index} has times that are not integers below 2^53`,
+      () => `entry ${index} has timestamps that are not integers below 2^53`,
     );
     // Neither time goes backwards, whatever the leader wrote.
     clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);

@@ -92,7 +92,7 @@ export class Executor {
       : undefined;
     if (verdict === 'execute') {
       scope.change.begin(context);
-      const known = defined(session, 'the session of an executed command');
+      const known = defined(session, 'the session of the executed command');
       if (isHeld) return this.write(context, command, rule, known);
       const rejection = scope.change.result('GUARD_FAILED', 0);
       sessions.cacheResult(known, header.sequence, rejection);

@@ -112,7 +112,7 @@ export function checkKnownLevel(
   if (level <= formatLevelMax) return;
   throw new KvorumError(
     'FORMAT',
-    `${what} format level ${level}; this version of kvorum knows ${formatLevelMax}: upgrade this node`,
+    `${what} format level ${level}; this version of kvorum supports levels up to ${formatLevelMax}: upgrade this node`,
     { details: { formatLevel: level, formatLevelMax } },
   );
 }

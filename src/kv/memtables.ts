@@ -105,7 +105,7 @@ export class Memtables {
   }
 
   closeHold(hold: Hold): void {
-    assert(this.openHolds.delete(hold), `hold ${hold} is not open`);
+    assert(this.openHolds.delete(hold), `memtable hold ${hold} does not exist or was already released`);
     this.dropUnneeded();
   }
 

@@ -33,7 +33,7 @@ export class RecordSpool {
    * spool.
    */
   range({ start, end, limit, reverse, bytesMax = Infinity }: StoreRange): readonly StoreRecord[] {
-    assert(!reverse, 'a spool is read in ascending order');
+    assert(!reverse, 'records must be read from a spool in ascending order');
     const found: StoreRecord[] = [];
     let foundBytes = 0;
     for (const { lastKey, bytes } of this.pages) {

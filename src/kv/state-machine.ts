@@ -264,7 +264,7 @@ export class StateMachine {
    * and with FORMAT for an unsupported format level, which is not corruption.
    */
   load(done: Done): void {
-    assert(!this.loaded, 'the state machine is loaded twice');
+    assert(!this.loaded, 'the state machine was already loaded');
     this.loaded = true;
     this.store.fetchRange(stateStart, (error, records) => {
       if (error !== undefined) return done(error);
@@ -471,7 +471,7 @@ export class StateMachine {
     const record = this.store.getSync(appliedKey);
     const applied = record === undefined ? undefined : decodeApplied(record);
     if (applied === undefined) {
-      if (hasState) throw corrupt(appliedKey, 'is missing although there is data');
+      if (hasState) throw corrupt(appliedKey, 'is missing although the store is not empty');
     } else {
       checkKnownLevel(applied.formatLevel, this.software, 'the store has');
       this.visibleIndex = applied.appliedIndex;
@@ -519,7 +519,7 @@ export class StateMachine {
     const found = hashHex(high, low);
     const expected = hashHex(applied?.tablesHigh ?? 0, applied?.tablesLow ?? 0);
     if (found === expected) return;
-    throw corrupt(appliedKey, `says that the tables have hash ${expected}, but their records have ${found}`);
+    throw corrupt(appliedKey, `records the table hash ${expected}, but the table records hash to ${found}`);
   }
 
   private beginEntry(entry: EntryToApply): ApplyContext {

@@ -15,11 +15,14 @@ import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 /** Handles any message from the leader of currentTerm: follows it and resets the election timer. */
 export function followLeader(state: RaftState, leaderId: NodeId): Follower {
   const { role } = state;
-  assert(role.name !== 'leader', () => `${leaderId} and ${state.nodeId} both lead term ${state.currentTerm}`);
+  assert(
+    role.name !== 'leader',
+    () => `${leaderId} and ${state.nodeId} are both leaders of term ${state.currentTerm}`,
+  );
   if (role.name === 'follower' && role.leaderId !== undefined) {
     assert(
       role.leaderId === leaderId,
-      () => `${leaderId} and ${role.leaderId} both lead term ${state.currentTerm}`,
+      () => `${leaderId} and ${role.leaderId} are both leaders of term ${state.currentTerm}`,
     );
     role.leaderHeardMs = state.now;
     role.isLeaderLinkDown = false;

@@ -13,7 +13,8 @@ export function noteApplied(state: RaftState, index: LogIndex): void {
   const { apply } = state;
   assert(
     index <= apply.handedOutIndex,
-    () => `applied ${index}, but only ${apply.handedOutIndex} was handed out`,
+    () =>
+      `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${apply.handedOutIndex}`,
   );
   apply.appliedIndex = Math.max(apply.appliedIndex, index);
   apply.pending.releaseThrough(index);
@@ -60,7 +61,8 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
     const isExpected = entry.index === index && index <= endIndex && entry.term === log.termAt(index);
     assert(
       isExpected,
-      () => `the disk returned entry ${entry.index} of term ${entry.term} where ${index} was to be applied`,
+      () =>
+        `the disk returned entry ${entry.index} of term ${entry.term} instead of entry ${index}, the next one to apply`,
     );
   }
   handOut(state, entries);

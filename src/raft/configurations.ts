@@ -36,7 +36,11 @@ export class Configurations {
   }
 
   append(index: LogIndex, configuration: Configuration): void {
-    assert(index > this.latestIndex, () => `configuration ${index} comes after that of ${this.latestIndex}`);
+    assert(
+      index > this.latestIndex,
+      () =>
+        `the configuration at index ${index} is not newer than the latest one, at index ${this.latestIndex}`,
+    );
     this.known.push({ index, configuration });
   }
 

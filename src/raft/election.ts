@@ -77,7 +77,7 @@ function startPreVote(state: RaftState): void {
  * current leader requested it, so voters respond even though they have a live leader (§4.2.3).
  */
 export function campaign(state: RaftState, options: { leadershipTransfer: boolean }): void {
-  assert(canCampaign(state), 'only a voter campaigns');
+  assert(canCampaign(state), 'only a voter may campaign');
   assert(isDiskIdle(state), 'a member with a pending WAL write must not campaign');
   const candidate = becomeCandidate(state, options.leadershipTransfer);
   for (const to of peersOf(state.configuration, state.nodeId)) {

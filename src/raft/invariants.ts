@@ -65,130 +65,164 @@ export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void
 }
 
 function checkState(now: RaftSnapshot): void {
-  check(now, now.appliedIndex <= now.handedOutIndex, 'applied entries were handed out');
-  check(now, now.handedOutIndex <= now.commitIndex, 'entries handed out are committed');
-  check(now, now.handedOutIndex <= now.durableIndex, 'entries handed out are durable here');
-  check(now, now.commitIndex <= now.lastIndex, 'committed entries are in the log');
-  check(now, now.durableIndex <= now.lastIndex, 'durable entries are in the log');
-  check(now, now.lastTerm <= now.currentTerm, 'no entry is of a later term than currentTerm');
-  check(now, Number.isFinite(now.raft.deadlineMs), 'there is always a next timeout');
+  check(now, now.appliedIndex <= now.handedOutIndex, 'appliedIndex must not exceed handedOutIndex');
+  check(now, now.handedOutIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
+  check(
+    now,
+    now.handedOutIndex <= now.durableIndex,
+    'entries handed to the state machine must be durable on this node',
+  );
+  check(now, now.commitIndex <= now.lastIndex, 'commitIndex must not exceed the last log index');
+  check(now, now.durableIndex <= now.lastIndex, 'durableIndex must not exceed the last log index');
+  check(now, now.lastTerm <= now.currentTerm, 'no log entry may have a term above currentTerm');
+  check(now, Number.isFinite(now.raft.deadlineMs), 'a next timeout must always be scheduled');
   const follows = now.role === 'follower';
-  check(now, !now.isCatchingUp || follows, 'a member that catches up does not stand for election');
+  check(now, !now.isCatchingUp || follows, 'a member that is recovering from corruption must not campaign');
   const campaigns = now.role === 'candidate' || now.role === 'leader';
-  check(now, !campaigns || now.votedFor === now.raft.nodeId, 'candidates and leaders voted for themselves');
+  check(
+    now,
+    !campaigns || now.votedFor === now.raft.nodeId,
+    'a candidate or leader must have voted for itself',
+  );
 }
 
 /** Checks the log only at its ends and at the applied and commit indexes. A full scan would be too slow. */
 function checkLogEnds(now: RaftSnapshot): void {
   const { raft, baseIndex, baseTerm, lastIndex } = now;
-  check(now, baseIndex <= now.appliedIndex, 'the log keeps what is not applied');
-  check(now, baseIndex <= now.durableIndex, 'the log keeps what is not durable');
-  check(now, raft.termAt(baseIndex) === baseTerm, 'the term of the entry before the log is known');
-  check(now, raft.termAt(lastIndex) === now.lastTerm, 'the last entry has the last term');
-  check(now, raft.termAt(baseIndex - 1) === undefined, 'nothing is known from before the base');
+  check(now, baseIndex <= now.appliedIndex, 'the log must not be compacted beyond appliedIndex');
+  check(now, baseIndex <= now.durableIndex, 'the log must not be compacted beyond durableIndex');
+  check(now, raft.termAt(baseIndex) === baseTerm, 'the term at baseIndex must be known');
+  check(now, raft.termAt(lastIndex) === now.lastTerm, 'lastTerm must be the term of the last entry');
+  check(
+    now,
+    raft.termAt(baseIndex - 1) === undefined,
+    'the log must have no terms for indexes below baseIndex',
+  );
   let previous = baseTerm;
   for (const index of [baseIndex + 1, now.appliedIndex, now.commitIndex, lastIndex]) {
     if (index > lastIndex || index <= baseIndex) continue;
     const term = raft.termAt(index);
-    check(now, term !== undefined && term >= previous, `entry ${index} has a term, not below earlier ones`);
+    check(
+      now,
+      term !== undefined && term >= previous,
+      `entry ${index} must have a term at least as high as earlier entries`,
+    );
     previous = term ?? previous;
   }
 }
 
 function checkLeader(now: RaftSnapshot): void {
-  check(now, now.leaderId === now.raft.nodeId, 'a leader knows that it leads');
+  check(now, now.leaderId === now.raft.nodeId, "a leader's leaderId must be its own ID");
   for (const { peer, mode, matchIndex, nextIndex, inFlightMessages } of now.progress) {
     checkPeer(now, matchIndex >= 0 && matchIndex < nextIndex, '0 <= matchIndex < nextIndex', peer);
-    checkPeer(now, nextIndex <= now.lastIndex + 1, 'nextIndex is at most one past the log', peer);
+    checkPeer(
+      now,
+      nextIndex <= now.lastIndex + 1,
+      'nextIndex must not exceed the last log index plus one',
+      peer,
+    );
     const sendsAhead = mode === 'replicate';
     checkPeer(
       now,
       sendsAhead || inFlightMessages === 0,
-      'entries are pipelined only in mode replicate',
+      'entries may be pipelined only in replicate mode',
       peer,
     );
     const isInLog = nextIndex > now.baseIndex;
     checkPeer(
       now,
       isInLog === (mode !== 'snapshot'),
-      'mode is snapshot exactly when nextIndex was truncated',
+      'a follower must be in snapshot mode if and only if its nextIndex was compacted',
       peer,
     );
   }
 }
 
 function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
-  check(after, before.raft === after.raft, 'both snapshots are of one member');
+  check(after, before.raft === after.raft, 'both state snapshots must belong to the same member');
   // "latest term server has seen (…increases monotonically)"; "index of highest log entry known to be
   // committed (…increases monotonically)"; "…applied to state machine (…increases monotonically)" (Figure 2).
-  check(after, after.currentTerm >= before.currentTerm, 'currentTerm does not go back');
-  check(after, after.commitIndex >= before.commitIndex, 'commitIndex does not go back');
-  check(after, after.handedOutIndex >= before.handedOutIndex, 'nothing is handed out twice');
-  check(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex does not go back');
+  check(after, after.currentTerm >= before.currentTerm, 'currentTerm must not decrease');
+  check(after, after.commitIndex >= before.commitIndex, 'commitIndex must not decrease');
+  check(
+    after,
+    after.handedOutIndex >= before.handedOutIndex,
+    'no entry may be handed to the state machine twice',
+  );
+  check(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex must not decrease');
   const committedTerm = after.raft.termAt(before.commitIndex);
-  check(after, committedTerm === before.commitTerm, 'a committed entry is not replaced');
+  check(after, committedTerm === before.commitTerm, 'a committed entry must not be replaced');
   if (after.currentTerm === before.currentTerm) {
     const isVoteFree = !after.isCatchingUp || after.votedFor === before.votedFor;
-    check(after, isVoteFree, 'a member that catches up gives no vote');
+    check(after, isVoteFree, 'a member that is recovering from corruption must not vote');
     const keepsVote = before.votedFor === undefined || after.votedFor === before.votedFor;
-    check(after, keepsVote, 'a vote changes only with the term');
+    check(after, keepsVote, 'votedFor may change only when the term changes');
     const keepsLeader =
       before.leaderId === undefined || after.leaderId === undefined || after.leaderId === before.leaderId;
-    check(after, keepsLeader, 'a term has one leader');
+    check(after, keepsLeader, 'the leader of a term must not change');
     check(
       after,
       before.role === 'leader' || after.role !== 'leader' || before.role === 'candidate',
-      'only a candidate wins',
+      'only a candidate may become leader',
     );
   } else {
     const isVoteFree = !after.isCatchingUp || after.votedFor === undefined;
-    check(after, isVoteFree, 'a member that catches up gives no vote in a new term');
-    check(after, after.role !== 'leader', 'a leader was a candidate in its term');
+    check(after, isVoteFree, 'a member that is recovering from corruption must not vote in a new term');
+    check(after, after.role !== 'leader', 'a leader must have been a candidate in the same term');
   }
 }
 
 function checkBaseChange(before: RaftSnapshot, after: RaftSnapshot): void {
-  check(after, before.isCatchingUp || !after.isCatchingUp, 'a member does not lose its log while it runs');
-  check(after, after.baseIndex >= before.baseIndex, 'baseIndex does not decrease');
+  check(after, before.isCatchingUp || !after.isCatchingUp, 'a running member must not lose its log');
+  check(after, after.baseIndex >= before.baseIndex, 'baseIndex must not decrease');
   const known = [
     [before.baseIndex, before.baseTerm],
     [before.appliedIndex, before.appliedTerm],
   ] as const;
   for (const [index, term] of known) {
     if (after.baseIndex === index)
-      check(after, after.baseTerm === term, 'the base keeps the term of its entry');
+      check(after, after.baseTerm === term, 'compaction must preserve the term at baseIndex');
   }
 }
 
 function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
   // "Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new
   // entries".
-  check(after, after.lastIndex >= before.lastIndex, 'a leader does not shorten its log');
+  check(after, after.lastIndex >= before.lastIndex, 'a leader must not truncate its log');
   check(
     after,
     after.raft.termAt(before.lastIndex) === before.lastTerm,
-    'a leader does not overwrite its log',
+    'a leader must not overwrite its log',
   );
-  check(after, after.role === 'leader' || after.role === 'follower', 'a leader that stops leading follows');
+  check(
+    after,
+    after.role === 'leader' || after.role === 'follower',
+    'a leader that steps down must become a follower',
+  );
   if (after.role !== 'leader') return;
   for (const [position, { peer, matchIndex, resetCount }] of before.progress.entries()) {
     // Peers keep their order unless the configuration changes.
     const same = after.progress[position];
     const now = same?.peer === peer ? same : after.progress.find((candidate) => candidate.peer === peer);
     if (now === undefined) {
-      checkPeer(after, !isMember(after.raft.configuration, peer), 'no member is forgotten', peer);
+      checkPeer(
+        after,
+        !isMember(after.raft.configuration, peer),
+        'a leader must track the progress of every member',
+        peer,
+      );
       continue;
     }
-    checkPeer(after, now.resetCount >= resetCount, 'resetCount does not decrease', peer);
+    checkPeer(after, now.resetCount >= resetCount, 'resetCount must not decrease', peer);
     if (now.resetCount !== resetCount)
-      checkPeer(after, now.matchIndex === 0, 'matchIndex is 0 after a reset', peer);
-    else checkPeer(after, now.matchIndex >= matchIndex, 'matchIndex does not go back', peer);
+      checkPeer(after, now.matchIndex === 0, 'matchIndex must be 0 after a reset', peer);
+    else checkPeer(after, now.matchIndex >= matchIndex, 'matchIndex must not decrease', peer);
   }
   if (after.commitIndex === before.commitIndex) return;
   check(
     after,
     after.commitTerm === after.currentTerm,
-    'a leader commits by counting in its own term only (§3.6.2)',
+    'a leader may commit by counting replicas only for entries of its own term (§3.6.2)',
   );
 }
 

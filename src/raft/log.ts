@@ -112,10 +112,13 @@ export class Log {
     for (const entry of entries) {
       assert(
         entry.index === this.last + 1,
-        () => `entry ${entry.index} does not continue a log that ends at ${this.last}`,
+        () => `entry ${entry.index} is not contiguous with a log that ends at ${this.last}`,
       );
       const lastTerm = this.lastTerm;
-      assert(entry.term >= lastTerm, () => `entry ${entry.index} has term ${entry.term}, after ${lastTerm}`);
+      assert(
+        entry.term >= lastTerm,
+        () => `entry ${entry.index} has term ${entry.term}, below the previous entry's term ${lastTerm}`,
+      );
       // The base belongs to no run, so the first entry after it starts one even in the same term.
       const isNewRun = this.runs.length === 0 || entry.term > lastTerm;
       if (isNewRun) this.runs.push({ firstIndex: entry.index, term: entry.term });
@@ -149,7 +152,7 @@ export class Log {
     if (index <= this.base.index) return;
     assert(
       index <= this.durable,
-      () => `cannot truncate through ${index} a log that is durable to ${this.durable}`,
+      () => `cannot compact the log through ${index}: it is durable only through ${this.durable}`,
     );
     const term = this.termAt(index) as Term;
     const kept = index === this.last ? [] : this.runs.slice(this.runOf(index + 1));
@@ -236,13 +239,19 @@ export class Log {
         position === 0
           ? run.firstIndex === this.baseIndex + 1 && run.term >= previous.term
           : run.firstIndex > previous.firstIndex && run.term > previous.term;
-      assert(follows, () => `recovered term run at ${run.firstIndex} does not continue the one before`);
+      assert(
+        follows,
+        () => `the recovered run of same-term entries at index ${run.firstIndex} is out of order`,
+      );
       previous = run;
     }
-    assert(previous.firstIndex <= this.last, 'a recovered term run begins after the end of the log');
+    assert(
+      previous.firstIndex <= this.last,
+      'a recovered run of same-term entries begins after the end of the log',
+    );
     assert(
       (this.runs.length === 0) === (this.last === this.baseIndex),
-      'recovered term runs do not cover the log',
+      'the recovered terms do not cover every log entry',
     );
     let index = this.last - recovered.recentEntries.length;
     assert(index >= this.baseIndex, 'more recovered entries than the log has');

@@ -108,7 +108,10 @@ export class Progress {
       this.currentMode !== 'snapshot',
       () => `entries sent to ${this.peer}, which needs a snapshot first`,
     );
-    assert(lastIndex >= this.next, () => `entries through ${lastIndex} sent while ${this.next} was next`);
+    assert(
+      lastIndex >= this.next,
+      () => `entries through ${lastIndex} were sent, but nextIndex is ${this.next}`,
+    );
     if (this.currentMode === 'probe') {
       this.isProbePending = true;
       return;

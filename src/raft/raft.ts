@@ -179,7 +179,10 @@ export class Raft {
    */
   step(input: Input): Output {
     const { state } = this;
-    assert(input.now >= state.now, () => `the time went back from ${state.now} to ${input.now}`);
+    assert(
+      input.now >= state.now,
+      () => `the monotonic clock went backwards from ${state.now} to ${input.now}`,
+    );
     state.now = input.now;
     switch (input.kind) {
       case 'message':

@@ -212,7 +212,7 @@ function checkLeader(state: RaftState, message: AppendEntries | Heartbeat): void
   if (message.term > state.currentTerm) return;
   const leaderId = leaderIdOf(state);
   if (leaderId !== undefined && leaderId !== message.from) {
-    throw malformed(message, `claims the term that ${leaderId} leads`);
+    throw malformed(message, `claims leadership of a term whose leader is ${leaderId}`);
   }
 }
 
@@ -241,7 +241,10 @@ function checkEntries(message: AppendEntries): void {
 function checkResult(state: RaftState, leader: Leader, message: Message): void {
   if (message.term !== state.currentTerm) return;
   if (message.kind === 'heartbeatResult' && message.round > leader.round) {
-    throw malformed(message, `acknowledges round ${message.round}; the last one sent was ${leader.round}`);
+    throw malformed(
+      message,
+      `acknowledges heartbeat round ${message.round}, but the last round sent was ${leader.round}`,
+    );
   }
 }
 

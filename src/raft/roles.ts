@@ -47,7 +47,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
  * disk write.
  */
 export function becomePreCandidate(state: RaftState): PreCandidate {
-  assert(state.role.name !== 'leader', 'a leader does not campaign');
+  assert(state.role.name !== 'leader', 'a leader must not campaign');
   leaveRole(state);
   const precandidate: PreCandidate = {
     name: 'precandidate',
@@ -63,7 +63,7 @@ export function becomePreCandidate(state: RaftState): PreCandidate {
  * (Figure 2). Its own vote counts once this step's WAL write is durable.
  */
 export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): Candidate {
-  assert(state.role.name !== 'leader', 'a leader does not campaign');
+  assert(state.role.name !== 'leader', 'a leader must not campaign');
   leaveRole(state);
   state.currentTerm++;
   state.votedFor = state.nodeId;
@@ -81,8 +81,8 @@ export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): 
 
 /** A candidate that a quorum elected becomes the leader of currentTerm. */
 export function becomeLeader(state: RaftState): Leader {
-  assert(state.role.name === 'candidate', 'only a candidate becomes leader');
-  assert(state.votedFor === state.nodeId, 'a leader voted for itself');
+  assert(state.role.name === 'candidate', 'only a candidate may become leader');
+  assert(state.votedFor === state.nodeId, 'a leader must have voted for itself');
   leaveRole(state);
   state.voteRejections.forget();
   const progress = new Map<NodeId, Progress>();

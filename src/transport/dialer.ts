@@ -112,7 +112,7 @@ export class Dialer {
       attempt.terminate();
       this.settle(attempt, 'the connection attempt timed out');
     }, this.limits.dialTimeoutMs);
-    let reason = 'closed before it was open';
+    let reason = 'the connection closed before it was established';
     let socket: Socket | undefined;
     attempt.on('upgrade', (response) => {
       socket = response.socket;

@@ -161,7 +161,7 @@ export class Link {
       this.events.onMessage(this, data);
       return;
     }
-    this.webSocket.close(closeUnsupportedData, 'only binary messages');
+    this.webSocket.close(closeUnsupportedData, 'only binary WebSocket messages are accepted');
     this.end('it sent a text message');
   }
 

@@ -82,7 +82,7 @@ export class TlsAuthenticator {
       if (as === 'client' && this.policy.clients === 'none') return { as, identity: undefined };
       throw certificateRejection(
         leaf,
-        `a ${as === 'member' ? 'node' : 'client'} of this cluster must present one`,
+        `a ${as === 'member' ? 'node' : 'client'} of this cluster must present a certificate`,
       );
     }
     const identity = this.verifyClientCertificate(socket, leaf);
@@ -122,7 +122,7 @@ export class TlsAuthenticator {
    */
   verifyOutbound(socket: TLSSocket, peerId: NodeId): Identity {
     const leaf = this.certificateOf(socket);
-    if (leaf === undefined) throw certificateRejection(leaf, `node ${peerId} must present one`);
+    if (leaf === undefined) throw certificateRejection(leaf, `node ${peerId} must present a certificate`);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     const identity = verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf));
     checkMember(socket, leaf, identity);
@@ -168,7 +168,7 @@ export class TlsAuthenticator {
     // The trusted CAs may have changed since the handshake started.
     if (!chain.isTrusted) throw certificateRejection(leaf, notTrusted);
     if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
-    throw certificateRejection(leaf, 'the trusted CA above it has expired or is not valid yet');
+    throw certificateRejection(leaf, 'the trusted CA that signed it has expired or is not valid yet');
   }
 
   /**

@@ -13,7 +13,7 @@ import { describe, type WireArray } from './values.js';
 /** Throws `PROTOCOL` unless the array has exactly `length` positions. */
 export function checkArity(frame: WireArray, length: number, name: string): void {
   if (frame.length === length) return;
-  throw new KvorumError('PROTOCOL', `${name} must have ${length} positions, not ${frame.length}`);
+  throw new KvorumError('PROTOCOL', `${name} must have ${length} fields, not ${frame.length}`);
 }
 
 /** An integer `min` .. `max`; without bounds 0 .. 2^53-1, as revisions, indexes and terms are. */
@@ -92,7 +92,7 @@ export function listAt(
 ): WireArray {
   const positions = arrayAt(frame, position, name, itemPositions * itemsMax);
   if (positions.length % itemPositions === 0) return positions;
-  return rejectField(position, name, `an array of ${itemPositions} positions for each item`, positions);
+  return rejectField(position, name, `an array of ${itemPositions} fields for each item`, positions);
 }
 
 /** Whether `text` is 1 .. `max` printable ASCII characters. */
@@ -107,6 +107,6 @@ function isPrintableAscii(text: string, max: number): boolean {
 
 /** Throws `PROTOCOL`, naming the position, the field, and the expected and actual value. */
 export function rejectField(position: number, name: string, expected: string, value: unknown): never {
-  const message = `position ${position} (${name}) must be ${expected}, not ${describe(value)}`;
+  const message = `field ${position} (${name}) must be ${expected}, not ${describe(value)}`;
   throw new KvorumError('PROTOCOL', message, { details: { position, field: name } });
 }

@@ -124,7 +124,7 @@ export function decodeFrame<T>(
 }
 
 function unknownFrame(name: string, positions: WireArray): never {
-  const message = `position 0 is not the number of a ${name} frame: ${describe(positions[0])}`;
+  const message = `field 0 is not a known ${name} frame type: ${describe(positions[0])}`;
   throw new KvorumError('PROTOCOL', message);
 }
 

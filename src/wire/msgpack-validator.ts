@@ -24,7 +24,7 @@ export function validateMsgpack(bytes: Uint8Array): void {
   for (;;) {
     while (left === 0) {
       if (depth === 0) {
-        if (offset !== end) reject(`${end - offset} bytes too many`, offset);
+        if (offset !== end) reject(`${end - offset} unexpected trailing bytes`, offset);
         return;
       }
       depth--;
@@ -42,14 +42,15 @@ export function validateMsgpack(bytes: Uint8Array): void {
       token < 0xc0 ? shortArrayLength(token, offset) : longArrayLength(bytes, token, offset, end);
     if (children < 0) {
       const next = offset + (token < 0xc0 ? 1 + (token & 0x1f) : scalarBytes(bytes, token, offset, end));
-      if (next > end) reject(`a value that needs ${next - end} bytes more than there are`, offset);
+      if (next > end) reject(`a value extends ${next - end} bytes beyond the end of the input`, offset);
       offset = next;
       continue;
     }
     const header = offset;
     offset += token < 0xc0 ? 1 : token === 0xdc ? 3 : 5;
     // Every element takes at least a byte, so a longer array cannot be in the rest of the input.
-    if (children > end - offset) reject(`an array of ${children} in ${end - offset} bytes`, header);
+    if (children > end - offset)
+      reject(`an array declares ${children} elements, but only ${end - offset} bytes remain`, header);
     openArrays[depth++] = left;
     if (depth > wireLimits.depthMax) reject(`arrays nested deeper than ${wireLimits.depthMax}`, header);
     left = children;
@@ -105,7 +106,7 @@ function scalarBytes(bytes: Uint8Array, token: number, offset: number, end: numb
     case 0xdf:
       return reject('a map', offset);
     default:
-      return reject('an extension type', offset);
+      return reject('an unsupported MessagePack extension type', offset);
   }
 }
 

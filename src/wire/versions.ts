@@ -82,7 +82,7 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
   const versions = versionsAt(frame);
   try {
     if (frame.length < length) {
-      const message = `hello must have at least ${length} positions, not ${frame.length}`;
+      const message = `hello must have at least ${length} fields, not ${frame.length}`;
       throw new KvorumError('PROTOCOL', message);
     }
     return read(versions);

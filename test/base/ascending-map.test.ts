@@ -41,7 +41,7 @@ test('a long-lived entry does not retain the slots of later deleted ones', () =>
 test('keys must ascend, and may restart once the map is empty', () => {
   const map = new AscendingMap<object>();
   map.set(5, {});
-  expect(() => map.set(5, {})).toThrow('numbers must ascend');
+  expect(() => map.set(5, {})).toThrow('AscendingMap keys must be inserted in ascending order');
   map.delete(5);
   map.set(1, {});
   expect(map.size).toBe(1);

@@ -254,7 +254,7 @@ describe('a set of credentials', () => {
     ['renew it (kvorum cert renew)', { ca, certificate: { ...certificate, text: ended.pem }, key }],
     ['is not valid until', { ca, certificate: { ...certificate, text: future.pem }, key }],
     [
-      'was not issued by a CA in ca.crt, but by O=kvorum shop, CN=authority, another one of the same',
+      'was not issued by a CA in ca.crt, but by O=kvorum shop, CN=authority, a different CA with the same',
       { ca, certificate: { ...certificate, text: strange.pem }, key },
     ],
   ])('is refused: %s', (reason, texts) => {

@@ -96,7 +96,7 @@ describe('the local chain', () => {
       [node, lower],
     ],
     ['but by CN=root: add that root to ca.crt', [makeCa('other')], [node, lower, upper, root]],
-    ['but by CN=upper, another one of the same name', [makeCa('upper')], [node, lower]],
+    ['but by CN=upper, a different CA with the same name', [makeCa('upper')], [node, lower]],
     ['but by CN=lower, which may not sign others', [root], [node, plainLower, upper]],
     ['a CA in tls.crt (CN=lower) has expired', [root], [node, endedLower, upper]],
     ['a CA in ca.crt (CN=root) has expired', [endedRoot, upper], [node, lower]],

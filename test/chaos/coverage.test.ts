@@ -94,7 +94,7 @@ describe('a leader change', () => {
       { node: 'n1', words: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
       { node: 'n1', words, fromNs: at(2), toNs: at(4) },
     ];
-    expect(reason({ troubles })).toBe(`no fault obstructed n1; n1 reported: ${words}`);
+    expect(reason({ troubles })).toBe(`no fault was active on n1; n1 reported: ${words}`);
     const phases = [
       phase('n1', 'leader', -1, 2.9),
       phase('n1', 'down', 2.9, 4),
@@ -157,7 +157,7 @@ describe('coverage', () => {
     const little = coverageOf(evidence());
     expect(little.isEnough).toBe(false);
     expect(little.words).toMatch(
-      /^Too little was tested to rely on the result: 4 writes \(minimum 32\), 2 reads /,
+      /^Coverage is too low to rely on the result: 4 writes \(minimum 32\), 2 reads /,
     );
     const { plan } = evidence();
     const longer = busyEvidence({ plan: { ...plan, durationMs: 60_000 }, loadToNs: at(60) });

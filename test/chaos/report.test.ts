@@ -34,7 +34,7 @@ describe('the report', () => {
   test('shows the verdict first, then statistics, timeline, charts, checks and faults', () => {
     const html = report();
     const order = [
-      '<h1>Nothing broke, but little was tested: 9 operations through 2 faults',
+      '<h1>No violation was found, but coverage is low: 9 operations through 2 faults',
       '<dl class="facts">',
       '<h2>Timeline</h2>',
       '<h3>Throughput</h3>',
@@ -90,7 +90,9 @@ describe('the report', () => {
       renderReport(seen, evaluateRun(seen)).replace(/<dl[^]*/, '');
     expect(head(busyEvidence())).toMatch(/class="verdict holds">\s*<p class="sign">✓ passed</);
     expect(head(busyEvidence())).not.toContain('"verdict undecided"');
-    expect(head(evidence())).toMatch(/class="verdict undecided">\s*<p class="sign">– passed, but little was/);
+    expect(head(evidence())).toMatch(
+      /class="verdict undecided">\s*<p class="sign">– passed with low coverage/,
+    );
     expect(head(evidence())).not.toContain('"verdict holds"');
   });
 

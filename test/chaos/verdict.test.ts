@@ -29,7 +29,7 @@ describe('a verdict', () => {
     const verdict = evaluateRun(evidence());
     expect(verdict.result).toBe('holds');
     expect(named(verdict, 'holds')).toHaveLength(verdict.checks.length);
-    expect(verdict.words).toBe('Nothing broke, but little was tested: 9 operations through 2 faults.');
+    expect(verdict.words).toBe('No violation was found, but coverage is low: 9 operations through 2 faults.');
     expect(evaluateRun(busyEvidence()).words).toMatch(
       /^Every guarantee held: 129 operations through 2 faults/,
     );
@@ -63,11 +63,15 @@ describe('a verdict', () => {
     expect(words({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(
       /; one leader in each of 2 terms$/,
     );
-    expect(words({ finalRevision: 12_345 }, 'exactly once')).toMatch(/the store counts 12,345 writes/);
+    expect(words({ finalRevision: 12_345 }, 'exactly once')).toMatch(
+      /the final revision implies 12,345 writes/,
+    );
     expect(words({ leaderships: [] }, 'replicas agree')).toBe('no leader was seen');
     expect(words({ unreadKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
     const stale = words({ operations: staleOperations() }, 'revisions');
-    expect(stale).toMatch(/a newer version had been returned before it was called: c1\.1: put/);
+    expect(stale).toMatch(
+      /stale read: this operation had returned a newer version before the read started: c1\.1: put/,
+    );
   });
 
   test('a stale read is found, with the few operations that prove it', () => {

@@ -22,13 +22,13 @@ test('prints a line every five seconds until the node keeps up with ongoing writ
     return { ...empty, entriesBehind: 20, commitIndex: ms, appliedIndex: ms - 5 };
   });
   expect(lines).toEqual([
-    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader reports: receiving a snapshot)',
-    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader reports: receiving a snapshot)',
-    'caught up with the cluster at entry 6995',
+    'catching up: log index 0 of 900, 50 B of a snapshot received (the leader reports: receiving a snapshot)',
+    'catching up: log index 0 of 900, 550 B of a snapshot received (the leader reports: receiving a snapshot)',
+    'caught up with the cluster at log index 6995',
   ]);
 });
 
 test('prints why a node is stuck, until it is removed', async () => {
   const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not responding' } : undefined));
-  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader reports: not responding)']);
+  expect(lines).toEqual(['catching up: log index 0 of 900 (the leader reports: not responding)']);
 });

@@ -411,7 +411,7 @@ describe('certificates are renewed', () => {
       hosts: ['db7', 'localhost', '10.0.0.7', '127.0.0.1', '::1'],
     });
     await expectRejection('--host is for nodes, and ann is a user', 'renew', 'n1', 'ann', '--host', 'db8');
-    await expectRejection('--host needs the names of nodes', 'renew', '--host', 'db8');
+    await expectRejection('--host requires node names as arguments', 'renew', '--host', 'db8');
     expect((await certJson('show', 'certs/node-n1.crt'))[0]?.['hosts']).toContain('db7');
     await expectRejection('give names or --all, not both', 'renew', 'n1', '--all');
   });
@@ -451,7 +451,9 @@ describe('certificates are renewed', () => {
   test('not by an expired CA, and with a warning if the CA expires first', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
     const { words: message } = await cert('user', 'ann', '--folder', 'short');
-    expect(message).toMatch(/^warning: the CA expires first, .* rotate --folder short replaces it$/m);
+    expect(message).toMatch(
+      /^warning: the CA expires before this certificate, .* rotate --folder short replaces it$/m,
+    );
     expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).words).toBe('');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
     await expectRejection(

@@ -83,7 +83,7 @@ describe('a bare number', () => {
   });
 
   test('is rejected as a TTL', async () => {
-    await expect(parse('put', 'k', 'v', '--ttl', '30')).rejects.toThrow('It needs its unit');
+    await expect(parse('put', 'k', 'v', '--ttl', '30')).rejects.toThrow('It needs a unit');
   });
 });
 

@@ -481,7 +481,7 @@ test('a target that took over from a lost source is never overwritten', async ()
   expect(await running.ended).toMatchObject({ code: 'CONFLICT' });
   for (const given of [{}, { overwrite: true }, { switchOver: true }]) {
     expect(await pair.mirror(given).ended).toMatchObject({
-      message: expect.stringContaining('the target took over') as string,
+      message: expect.stringContaining('it was switched over') as string,
     });
   }
   // A repeated command changes nothing.

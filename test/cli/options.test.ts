@@ -53,7 +53,7 @@ describe('parsing', () => {
   });
 
   test('a duration without a unit is rejected with a suggestion', () => {
-    expect(() => parseDuration('5')).toThrow('It needs its unit: 5s for seconds, 5ms for milliseconds.');
+    expect(() => parseDuration('5')).toThrow('It needs a unit: 5s for seconds, 5ms for milliseconds.');
   });
 
   test('the help of every duration option lists the units', async () => {

@@ -85,7 +85,7 @@ test('a join that is retried with another --replace or --learner warns that they
   expect(await ignoredJoinFlags(directory, { replace: 'n3' })).toBeUndefined();
   for (const flags of [{}, { replace: 'n2' }, { learner: true }]) {
     expect(await ignoredJoinFlags(directory, flags)).toContain(
-      'with --replace n3.0123abcd, and that still applies',
+      'with --replace n3.0123abcd, and the new options were ignored',
     );
   }
 });

@@ -37,7 +37,7 @@ test('the levels of every node are shown', () => {
   const silent = { id: 'n2', address: 'n2:1', reachable: false };
   const lines = levelLines(statusOf([node('n1'), silent]));
   expect(lines.map((line) => line.trim().split(/ {2,}/))).toEqual([
-    ['node', 'version', 'format', 'knows up to', 'protocol'],
+    ['node', 'version', 'format', 'supports up to', 'protocol'],
     ['n1', '0.2.0', '1', '3', '4'],
     ['n2', 'unreachable'],
   ]);

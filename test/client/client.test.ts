@@ -117,7 +117,7 @@ describe('arguments are checked before anything is sent', () => {
       'lone surrogate in a key',
       (c) => c.get('a\ud800'),
       'INVALID_ARGUMENT',
-      /key contains half of a surrogate/,
+      /key contains an unpaired surrogate/,
     ],
     ['lone surrogate in a value', (c) => c.put('k', '\udc00'), 'INVALID_ARGUMENT', /value contains half/],
     ['no value', (c) => c.put('k', 5 as never), 'INVALID_ARGUMENT', /value must be a string or a Uint8Array/],

@@ -193,7 +193,7 @@ describe('leaders', () => {
     harness.world.run(100);
     node(harness, 2).isFrozen = true;
     harness.world.run(18_000);
-    expect(harness.engine.describe()).toContain('10.0.0.3:7401: silent for');
+    expect(harness.engine.describe()).toContain('10.0.0.3:7401: no data received for');
   });
 
   test('a client that stalled itself does not blame the nodes', () => {
@@ -357,7 +357,7 @@ describe('connections', () => {
     for (const call of calls) {
       expect(call.verdict).toBe('UNSUPPORTED none');
       expect(call.error.message).toContain(
-        'older version, which knows format level 1, but this request needs level 2',
+        'older version, which supports format levels up to 1, but this request needs level 2',
       );
     }
     expect(harness.world.openLinks[0]?.messagesSent).toBe(messages);

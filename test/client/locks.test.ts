@@ -72,7 +72,7 @@ describe('a lock', () => {
           outcome: 'none',
           details: { token: lock.token },
         });
-        expect(error.message).toMatch(`it is held under token ${lock.token} now`);
+        expect(error.message).toMatch(`its current holder has fencing token ${lock.token}`);
       }
       expect((await kv.get('state'))?.text()).toBe('new');
       expect(old.isHeld).toBe(false);
@@ -259,7 +259,7 @@ describe('a lock', () => {
       expect(lock.isHeld).toBe(true);
       await kv.delete(key);
       const error = await errorOf(kv.put('state', '', { guard: lock }));
-      expect(error.message).toMatch('nobody holds it now');
+      expect(error.message).toMatch('it is no longer held');
       expect([lock.isHeld, signal.reason]).toMatchObject([false, { code: 'GUARD_FAILED' }]);
       await lock.release();
       expect(await kv.leases()).toEqual([]);

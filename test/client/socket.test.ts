@@ -70,7 +70,7 @@ test('connect fails with UNAVAILABLE naming every address; lazy leaves that to t
   const failed = connect({ endpoints, timeoutMs: 2_000 });
   await expect(failed).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
   await expect(failed).rejects.toThrow(
-    new RegExp(`${gone.endpoint}: .*ECONNREFUSED.*127.0.0.1:${mutePort}: no answer`),
+    new RegExp(`${gone.endpoint}: .*ECONNREFUSED.*127.0.0.1:${mutePort}: no response`),
   );
   const lazy = await connect({ endpoints, timeoutMs: 100, lazy: true });
   await expect(lazy.put('k', 'v')).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });

@@ -209,24 +209,32 @@ test('a stream that is closed is closed at the node, and what was under way is i
 
 describe('a protocol violation closes only its connection', () => {
   const cases: [string, (streamId: number) => ServerFrame[], RegExp][] = [
-    ['a frame that is left out', (id) => [dataFrame(id, 3, 1)], /frame 3 of stream \d+ came where 2 was due/],
-    ['a frame that comes twice', (id) => [dataFrame(id, 1, 1)], /frame 1 of stream \d+ came where 2 was due/],
+    [
+      'a frame that is left out',
+      (id) => [dataFrame(id, 3, 1)],
+      /frame 3 of stream \d+ arrived out of order: expected frame 2/,
+    ],
+    [
+      'a frame that comes twice',
+      (id) => [dataFrame(id, 1, 1)],
+      /frame 1 of stream \d+ arrived out of order: expected frame 2/,
+    ],
     [
       'a frame beyond the credit',
       (id) => [dataFrame(id, 2, 95), dataFrame(id, 3, 1)],
-      /frame 3 of stream \d+ came beyond its credit/,
+      /frame 3 of stream \d+ exceeds the stream's flow-control credit/,
     ],
     // It would cost no credit: any number of them could come.
     ['an empty frame', (id) => [dataFrame(id, 2, 0)], /payload\) must be 1 \.\. \d+ bytes, not 0 bytes/],
     [
       'a frame of a stream that was never opened',
       (id) => [dataFrame(id + 1_000, 1, 1)],
-      /streamData of stream \d+, never opened/,
+      /streamData for stream \d+, which was never opened/,
     ],
     [
       'the end of a stream that was never opened',
       (id) => [endFrame(id + 1_000, 'OK')],
-      /streamEnd of stream \d+, never opened/,
+      /streamEnd for stream \d+, which was never opened/,
     ],
   ];
 
@@ -322,7 +330,7 @@ describe('streams that cannot be opened or are lost', () => {
     for (const node of harness.cluster.nodes) node.isFrozen = true;
     harness.world.run(4_500);
     expect(reader.ends).toMatchObject([{ code: 'UNAVAILABLE' }]);
-    expect(reader.ends[0]?.message).toContain('silent for');
+    expect(reader.ends[0]?.message).toContain('no data received for');
   });
 
   test('without a connection, with wrong arguments, and after close', () => {

@@ -52,7 +52,7 @@ async function reasonOf(endpoint: string, options: Partial<ConnectOptions> = {})
   return until(async () => {
     const error = await errorOf(kv.get('k', { timeoutMs: 50 }));
     const reason = (error.details['endpoints'] as Record<string, string>)[address];
-    return reason === 'no answer yet' ? undefined : reason;
+    return reason === 'no response yet' ? undefined : reason;
   }, `what became of ${endpoint}`);
 }
 
@@ -97,7 +97,7 @@ describe('a client with a certificate of the cluster', () => {
     ],
     [
       'another user',
-      /its key usage does not allow this side of a connection;/,
+      /its key usage does not allow this TLS role (client or server);/,
       () => issued(shop, 'user/stock'),
     ],
     ['a certificate that has expired', /it has expired/, () => issued(shop, 'node/n1', { during: expired })],
@@ -119,7 +119,9 @@ describe('a client with a certificate of the cluster', () => {
     for (const tls of [user, () => user]) {
       expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
         code: 'UNAVAILABLE',
-        message: expect.stringMatching(/^no endpoint is a node that .*CA is not trusted here/) as string,
+        message: expect.stringMatching(
+          /^no endpoint presented a certificate that .*CA is not trusted here/,
+        ) as string,
       });
     }
     const good = await startServer(node);
@@ -127,7 +129,7 @@ describe('a client with a certificate of the cluster', () => {
     await using kv = await connect({ ...options, timeoutMs: waitTimeoutMs });
     await kv.put('k', 'v');
     await good.stop();
-    await expect(connect({ ...options, timeoutMs: 200 })).rejects.toThrow('no leader answered within');
+    await expect(connect({ ...options, timeoutMs: 200 })).rejects.toThrow('no leader responded within');
   });
 
   test('sends its request to a verified node', async () => {
@@ -159,8 +161,8 @@ describe('a client without a certificate', () => {
   });
 
   test.each<[string, RegExp, TlsOptions, () => ServerTls]>([
-    ['another host', /it is for URI:.*DNS:db1.shop, and not for 127.0.0.1;/, tls, () => node],
-    ['another name', /and not for db2.shop;/, { ...tls, servername: 'db2.shop' }, () => node],
+    ['another host', /it is valid for URI:.*DNS:db1.shop, not for 127.0.0.1;/, tls, () => node],
+    ['another name', /not for db2.shop;/, { ...tls, servername: 'db2.shop' }, () => node],
     [
       'a URI that names nobody',
       /names neither a node nor a user;/,
@@ -192,7 +194,9 @@ describe('a client without a certificate', () => {
 describe('the error describes', () => {
   test('a node without TLS, and one with it', async () => {
     const plain = await startServer();
-    expect(await reasonOf(plain.endpoint, { tls: user })).toMatch(/^does not speak TLS: a node without it/);
+    expect(await reasonOf(plain.endpoint, { tls: user })).toMatch(
+      /^does not speak TLS: either the node runs without TLS/,
+    );
     const secure = await startServer(node);
     expect(await reasonOf(secure.endpoint)).toMatch(/one that speaks TLS \(wss:/);
   });

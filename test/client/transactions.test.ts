@@ -96,7 +96,7 @@ describe('txn', () => {
     [
       'a key written twice',
       { success: [{ put: 'a', value: '' }, { delete: { prefix: 'a' } }] },
-      /puts the key "a" and writes it/,
+      /writes the key "a" more than once/,
     ],
   ])('rejects %s, naming the path', async (_name, given, words) => {
     await using cluster = await testCluster({ nodes: 1 });

@@ -98,7 +98,7 @@ test('nodes bind to the listen address and are reached at the advertised address
   );
   await cluster.startAll();
   const [first] = cluster.seats;
-  expect(first?.command?.stdout()).toContain(`listens on ${first?.listen}, known as ${first?.address}`);
+  expect(first?.command?.stdout()).toContain(`listens on ${first?.listen}, advertised as ${first?.address}`);
   const client = await connectTo([local(published[0] ?? 0)]);
   await client.put('a', '1');
   const { nodes } = await client.status();

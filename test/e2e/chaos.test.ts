@@ -125,7 +125,7 @@ describe('kvorum chaos', () => {
     const isolated = lines.filter(({ kind, done }) => kind === 'isolate' && done === 'done');
     for (const { pairs } of isolated) expect(pairs).toHaveLength(2);
     // A heavily loaded machine may complete too few operations in 20 seconds.
-    const summary = isEnough ? 'Every guarantee held' : 'Nothing broke, but little was tested';
+    const summary = isEnough ? 'Every guarantee held' : 'No violation was found, but coverage is low';
     expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain(summary);
     expect(readdirSync(join(out, 'logs')).sort()).toEqual(['n1.log', 'n2.log', 'n3.log']);
     expect(existsSync(join(out, 'data'))).toBe(false);

@@ -346,7 +346,7 @@ describe('upgrade', () => {
     const { environment } = shared;
     const { stdout, code } = await runUntil(['upgrade'], { environment });
     expect(code).toBe(0);
-    expect(stdout).toMatch(/knows up to/);
+    expect(stdout).toMatch(/supports up to/);
     const { max } = formatLevels;
     expect(stdout).toContain(
       `the cluster is at format level ${max}, the highest that all of its nodes support\n`,

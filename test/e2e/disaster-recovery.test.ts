@@ -59,7 +59,7 @@ test('a target takes over from a lost source, and its data can be saved and rest
   const { revision } = await to.put('balance', '5');
   expect(revision).toBeGreaterThan(lost.revision + 2 ** 31);
   startCommand(source.start, { cwd });
-  expect((await runCommand([...mirror, '--overwrite'])).stderr).toContain('the target took over');
+  expect((await runCommand([...mirror, '--overwrite'])).stderr).toContain('it was switched over');
 
   const raised = await runCommand([
     'raise-revision',

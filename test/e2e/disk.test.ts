@@ -81,7 +81,9 @@ describe('a node', () => {
     writeJsonFile(disk, 'identity.json', 99, readJsonFile(disk, 'identity.json', 2) ?? {});
     const { code, stderr } = await startFirst(shared);
     expect(code, stderr).toBe(1);
-    expect(stderr).toMatch(/identity\.json has format 99, this version knows \d+: use a newer kvorum/);
+    expect(stderr).toMatch(
+      /identity\.json has format 99, but this version supports only \d+: use a newer kvorum/,
+    );
     await expectOthersGoOn(shared);
   });
 });

@@ -168,7 +168,7 @@ describe('lock', () => {
     expect((await kvorum('put', 'guarded', '1', '--guard', guard)).code).toBe(0);
     const busy = await kvorum('lock', 'held', '--wait', '0', ...inShell('echo never'));
     expect(busy).toMatchObject({ code: 6, stdout: '' });
-    expect(busy.stderr).toContain(`it is held under token ${guard.split('@')[1]}`);
+    expect(busy.stderr).toContain(`holder has fencing token ${guard.split('@')[1]}`);
     const waiting = start('lock', 'held', '--json');
     await until(async () => (await shared.client.count({ prefix: 'held/' })) === 2, 'another one in line');
     pressCtrlC(lock);
@@ -274,7 +274,7 @@ describe('lease', () => {
     const kept = await kvorum('lease', 'keep', id, '--once', '--json');
     expect(JSON.parse(kept.stdout)).toEqual({ id: Number(id), ttlMs: 1_000_000 });
     const keeper = start('lease', 'keep', id);
-    await untilPrints(keeper, /lives for another 1000s\n/);
+    await untilPrints(keeper, /expires in 1000s\n/);
     pressCtrlC(keeper);
     expect(await keeper.result).toMatchObject({ code: 130, stderr: '' });
     expect((await kvorum('lease', 'revoke', id)).stdout).toBe('deleted 1\n');
@@ -293,7 +293,7 @@ describe('lease', () => {
 
 test.each([
   ['--lease cannot be used with --ttl', 'put a 1 --lease 3 --ttl 5s'],
-  ['It must be the key of a lock, @ and its token', 'put a 1 --guard jobs/1f'],
+  ['It must have the form <lock key>@<fencing token>', 'put a 1 --guard jobs/1f'],
   ['1000 .. 2592000000', 'put a 1 --ttl 1ms'],
   ['shared and places exclude each other', 'lock a --shared --places 2'],
   ['put -- before arguments that start with a hyphen', 'lock a sleep -x'],

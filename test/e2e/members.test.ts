@@ -173,7 +173,7 @@ async function expectOtherCaRejected(cluster: ChangingCluster, address: string):
   });
   expect(code, stderr).not.toBe(0);
   // The error must not be the generic one for an expired timeout.
-  expect(stderr).toContain('no endpoint is a node that this client trusts');
+  expect(stderr).toContain('no endpoint presented a certificate that this client trusts');
   expect(stderr).toMatch(/its CA is not trusted here; certificate: .*node n1, issued by/);
 }
 
@@ -185,7 +185,7 @@ test('an invalid change is rejected with advice and has no effect', async () => 
   const used = cluster.token();
   await cluster.join('n2', ['--token', used]);
   const { command } = await cluster.join('n3');
-  await until(() => command.stderr().includes('caught up with the cluster at entry'), 'n3 to say so');
+  await until(() => command.stderr().includes('caught up with the cluster at log index'), 'n3 to say so');
   await untilVoters(client, ['n1', 'n2', 'n3']);
 
   const refused = async (

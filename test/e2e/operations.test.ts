@@ -58,7 +58,7 @@ describe('an export', () => {
     await client.delete({ start: '' });
     const lines = readFileSync(join(cwd, 'all.ndjson'), 'utf8');
     expect((await kvorum(['import', 'all.ndjson'], { cwd })).stdout).toBe(
-      'wrote 4 keys, 0 had their value already\n',
+      'wrote 4 keys, 0 already had the same value\n',
     );
     expect(await read('x/a')).toBe('Grüße\n"\\');
     expect([...((await client.get(odd))?.value ?? [])]).toEqual([...odd]);
@@ -108,7 +108,7 @@ describe('an export', () => {
     ]);
     expect(await shared.client.count({ prefix: 'm/' })).toBe(500);
     const rest = await kvorum(['import', '-'], { input: lines.slice(0, -1).join('\n') });
-    expect(rest.stdout).toBe('wrote 100 keys, 500 had their value already\n');
+    expect(rest.stdout).toBe('wrote 100 keys, 500 already had the same value\n');
   });
 });
 

@@ -213,7 +213,7 @@ export function runUntilNodeResponds(
 ): Promise<CommandResult> {
   const look = async (): Promise<CommandResult | undefined> => {
     const result = await runCommand(parts, options);
-    return result.stderr.includes('no answer yet') ? undefined : result;
+    return result.stderr.includes('no response yet') ? undefined : result;
   };
   return until(look, `an answer to kvorum ${parts.join(' ')}`);
 }

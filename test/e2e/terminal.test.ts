@@ -89,7 +89,7 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     const first = /3 nodes, leader (n\d)/.exec(dev.stdout())?.[1];
     expect(first).toBeDefined();
     const successor = `((?!${first})n\\d is the leader after|${first} is still the leader)`;
-    await untilPrints(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*${successor}`));
+    await untilPrints(dev, new RegExp(`${leader} ended by SIGKILL; press r to restart it[^]*${successor}`));
     expect(dev.stdout()).not.toMatch(new RegExp(`${leader} is (still )?the leader`));
     press('r');
     await untilPrints(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));

@@ -116,7 +116,7 @@ describeWithProgram('bun', 'a client on Bun', (bun) => {
       'written',
       'written',
       expect.stringContaining('its CA is not trusted here'),
-      expect.stringContaining('and not for other.example'),
+      expect.stringContaining('not for other.example'),
     ]);
   });
 });

@@ -187,7 +187,7 @@ describe('restart', () => {
     expect(broken(sealed(set(36, 0xff)))?.message).toMatch(/2\^53/);
     expect(broken(sealed((copy) => copy.subarray(0, 60)))?.message).toMatch(/60 bytes/);
     expect(broken((copy) => copy.subarray(0, 2))?.message).toMatch(/2 bytes/);
-    expect(broken(() => undefined)?.message).toMatch(/missing although there is data/);
+    expect(broken(() => undefined)?.message).toMatch(/missing although the store is not empty/);
     const store = bench.store.crash(false);
     store.records.set('S/x', new Uint8Array(3));
     expect(loadError(store)?.message).toMatch(/S\/x/);

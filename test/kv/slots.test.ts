@@ -178,7 +178,7 @@ describe('a slot', () => {
         expect(takeAll(freed.length)).toEqual([...freed].sort((a, b) => a - b));
       }),
     );
-    expect(() => slots.lowestFree).toThrow('no slot is free');
+    expect(() => slots.lowestFree).toThrow('all session slots are in use');
   });
 });
 

@@ -344,7 +344,9 @@ describe('the writer rejects', () => {
     expect(errorOf(() => writer.takeTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
     writer.takeTables(sessions);
     expect(errorOf(() => writer.takeTables(sessions)).code).toBe('PROTOCOL');
-    expect(errorOf(() => writer.takeHistory(historyOf(source))).message).toMatch(/comes after tables/);
+    expect(errorOf(() => writer.takeHistory(historyOf(source))).message).toMatch(
+      /arrived after the table records, but history must come first/,
+    );
   });
 
   it('an applied record that does not match the received records, naming both hashes', () => {

@@ -231,7 +231,7 @@ describe('a table of the registry', () => {
     damaged.records.delete(defined(lost, 'the record'));
     const error = errorOf(() => open(damaged, kinds));
     expect(error.code).toBe('CORRUPT');
-    expect(error.message).toMatch(/the tables have hash [0-9a-f]{16}, but their records have/);
+    expect(error.message).toMatch(/the table hash [0-9a-f]{16}, but the table records hash to/);
     expect(error.details['record']).toBe(appliedKey);
   });
 

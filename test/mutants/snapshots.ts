@@ -245,8 +245,9 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/state-machine.ts',
-        find: '    if (found === expected) return;\n    throw corrupt(appliedKey, `says that the tables',
-        replace: '    if (found !== undefined) return;\n    throw corrupt(appliedKey, `says that the tables',
+        find: '    if (found === expected) return;\n    throw corrupt(appliedKey, `records the table hash',
+        replace:
+          '    if (found !== undefined) return;\n    throw corrupt(appliedKey, `records the table hash',
       },
     ],
   },

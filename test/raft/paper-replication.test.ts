@@ -211,7 +211,7 @@ describe('replication by the leader', () => {
       commitTerm: 0,
     } as const;
     const round = { kind: 'message', message: response } as const;
-    expect(() => cluster.step('n1', round)).toThrow(/acknowledges round 99/);
+    expect(() => cluster.step('n1', round)).toThrow(/acknowledges heartbeat round 99/);
   });
 
   it('a follower rejects a heartbeat that commits entries it never acknowledged, in this term or a later one', () => {

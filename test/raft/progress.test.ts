@@ -134,7 +134,7 @@ class Exchange {
 
   private check(): void {
     const { matchIndex, nextIndex, inFlight, mode } = this.progress;
-    holds(matchIndex >= this.matchBefore, 'matchIndex does not go back');
+    holds(matchIndex >= this.matchBefore, 'matchIndex must not decrease');
     holds(matchIndex <= this.matches, 'the peer has what it is believed to have');
     holds(nextIndex > matchIndex, 'what was acknowledged is not sent again');
     holds(inFlight.count <= limits.inFlightMessagesMax, 'messages in flight');

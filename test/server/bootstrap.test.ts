@@ -140,7 +140,9 @@ describe('first start', () => {
     });
     const step = emptied.receiveMembership('n3', frameOf(formation, 1));
     expect(step.kind).toBe('stop');
-    expect(step.kind === 'stop' && step.error.message).toMatch(/n2 was a member with other data/);
+    expect(step.kind === 'stop' && step.error.message).toMatch(
+      /n2 is a member, but was started with a different data directory/,
+    );
   });
 
   test('a node that disconnects is not counted, since it may return as part of a cluster', () => {

@@ -228,7 +228,7 @@ describe('a view that delays a removal', () => {
     const view = world.pinBeforeCompaction();
     world.nowMs += pinIdleMsMax;
     world.heartbeat();
-    expect(String(world.read(view, 'V/'))).toContain('was not read for 600000 ms');
+    expect(String(world.read(view, 'V/'))).toContain('was idle for 600000 ms');
     expect(world.historyRecords).toBe(1);
   });
 
@@ -240,7 +240,7 @@ describe('a view that delays a removal', () => {
       world.nowMs += pinIdleMsMax;
       world.heartbeat();
     }
-    expect(String(world.read(view, 'V/'))).toContain('delayed the removal');
+    expect(String(world.read(view, 'V/'))).toContain('have blocked the garbage collection');
   });
 });
 

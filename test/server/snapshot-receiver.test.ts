@@ -345,7 +345,7 @@ describe('a sender that violates the protocol', () => {
       'cursor 0.0',
       'written 1',
       'written 2',
-      'refused 2 snapshot record V/1.0 comes after tables',
+      'refused 2 snapshot record V/1.0 arrived after the table records, but history must come first',
     ]);
     stage.chunk('history', stage.history());
     expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);

@@ -286,7 +286,7 @@ describe('the replica comparison', () => {
   });
 
   it('reports one differing record at the same index', () => {
-    const contradiction = expect.stringContaining('replicaEquality: the hash of its tables is') as unknown;
+    const contradiction = expect.stringContaining("replicaEquality: the store's table hash is") as unknown;
     expect(verify(store, changed('S/', flip(-1)))).toEqual([
       contradiction,
       expect.stringContaining('replicaEquality: at index'),
@@ -302,7 +302,7 @@ describe('the replica comparison', () => {
 
   it('reports a store that is inconsistent with itself', () => {
     expect(verify(changed('V/', flip(-1)))).toEqual([expect.stringContaining('does not match its checksum')]);
-    expect(verify(changed('L/', flip(7)))).toEqual([expect.stringContaining('the head of key')]);
+    expect(verify(changed('L/', flip(7)))).toEqual([expect.stringContaining('the current record of key')]);
     const otherHash = (value: Uint8Array): Uint8Array => {
       const applied = decodeApplied(value);
       return encodeApplied({ ...applied, contentLow: (applied.contentLow ^ 1) >>> 0 });
@@ -310,11 +310,15 @@ describe('the replica comparison', () => {
     expect(verify(changed('M/applied', otherHash))).toEqual([expect.stringContaining('content hash')]);
     const stranger = [...store, { key: 'X/1', value: new Uint8Array(1) }];
     expect(verify(stranger)).toEqual([expect.stringContaining('the record "X/1" has an unknown kind')]);
-    expect(verify(changed('L/', () => undefined))).toEqual([expect.stringContaining('the head of key')]);
-    expect(verify(changed('T/', () => undefined))).toEqual([expect.stringContaining('the head of key')]);
+    expect(verify(changed('L/', () => undefined))).toEqual([
+      expect.stringContaining('the current record of key'),
+    ]);
+    expect(verify(changed('T/', () => undefined))).toEqual([
+      expect.stringContaining('the current record of key'),
+    ]);
     const [head] = store.filter(({ key }) => key.startsWith('L/'));
     const extra = [...store, { key: 'L/zz', value: head?.value ?? new Uint8Array(0) }];
-    expect(verify(extra)).toEqual([expect.stringContaining('heads for')]);
+    expect(verify(extra)).toEqual([expect.stringContaining('current records for')]);
     expect(verify(changed('V/', () => undefined))).toHaveLength(1);
     expect(verify(changed('M/applied', () => undefined))).toHaveLength(1);
     expect(verify(changed('V/', (value) => value.subarray(0, 9)))).toHaveLength(1);

@@ -116,7 +116,7 @@ describe('the checker accepts a correct watch', () => {
 });
 
 describe('the checker reports a watch that', () => {
-  const missing = /^watchEvents: process 1 of the watch of \*: /;
+  const missing = /^watchEvents: the watcher of \* \(process 1\): /;
 
   it('omits, duplicates or reorders an event', () => {
     expect(foundAfter([...all.slice(0, 1), ...all.slice(2)])).toMatch(/missed revision 2, key b: .*3, key a/);
@@ -153,7 +153,9 @@ describe('the checker reports a watch that', () => {
       /treated revision 3 as complete without revision 3, key b/,
     );
     const endless = given({ ...changes(2), more: true });
-    expect(foundAfter([...all.slice(0, 1), endless])).toMatch(/waits for more of revision 2/);
+    expect(foundAfter([...all.slice(0, 1), endless])).toMatch(
+      /waiting for the remaining events of revision 2/,
+    );
   });
 
   it('reports progress past undelivered events', () => {
@@ -167,7 +169,7 @@ describe('the checker reports a watch that', () => {
   it('resyncs needlessly, or with the wrong state', () => {
     const state = [put(3, 'b', 2, 2)];
     const [one, two] = all as [WatchNote, WatchNote];
-    expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*for no reason/);
+    expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*unnecessarily/);
     expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(/no reason/);
     expect(foundAfter([one, given(entries(4, []), 3)])).toMatch(/entry 1 at revision 4 is nothing, not b/);
     expect(foundAfter([one, given(entries(4, [...state, put(5, 'a')]), 3)])).toMatch(/entry 1|entry 2/);

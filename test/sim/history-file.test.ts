@@ -78,8 +78,11 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     [{ call: 1.5 }, 'call is 1.5, not an integer'],
     [{ call: undefined }, 'call is missing'],
     [{ ret: undefined }, 'ret is missing'],
-    [{ ret: null }, 'ret is null, but out.st is "ok": only an unknown outcome has no return'],
-    [{ call: 5 }, 'ret is 2, before call at 5'],
+    [
+      { ret: null },
+      'ret is null, but out.st is "ok": only an operation with an unknown outcome may lack a return time',
+    ],
+    [{ call: 5 }, 'ret is 2, which is earlier than the call time 5'],
     [{ out: undefined }, 'out is missing, not an object'],
     [{ out: [] }, 'out is [], not an object'],
     [{ out: {} }, 'out.st is missing, not one of ok, fail, unknown'],
@@ -92,8 +95,14 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     [{ op: 'get', v: null, k: ['a', 'b'] }, 'k is ["a","b"], not a string'],
     [{ op: 'delete', v: null, k: [] }, 'k is []: a delete needs at least one key'],
     [{ op: 'delete', v: null, k: ['a', 'b', 'a'] }, 'k[2] is "a", which is in the list already'],
-    [{ op: 'delete', v: null, k: ['a', 'b'], out: { st: 'ok', n: 3 } }, 'out.n is 3, more than the 2 of k'],
-    [{ op: 'delete', v: null, out: { st: 'ok', n: 2 } }, 'out.n is 2, more than the 1 of k'],
+    [
+      { op: 'delete', v: null, k: ['a', 'b'], out: { st: 'ok', n: 3 } },
+      'out.n is 3, but the number of deleted keys cannot exceed the 2 keys in field k',
+    ],
+    [
+      { op: 'delete', v: null, out: { st: 'ok', n: 2 } },
+      'out.n is 2, but the number of deleted keys cannot exceed the 1 keys in field k',
+    ],
   ])('%j', (fields, description) => {
     const error = rejection(good, '', line({ call: 3, ret: 4, ...withTimes(fields) }));
     expect(error.message).toContain(`history line 3: ${description}`);
@@ -105,9 +114,13 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     ['txn', 'append', 'steps is "append", not a list'],
     ['txn', [7], 'steps[0] is 7, not an object'],
     ['txn', [{ op: 'pop', k: 'x' }], 'steps[0].op is "pop", not one of append, list, add, set'],
-    ['txn', [{ op: 'list', k: 'y' }], 'steps[0].k is "y", which is not in k'],
+    ['txn', [{ op: 'list', k: 'y' }], 'steps[0].k is "y", which is not listed in field k'],
     ['txn', [{ op: 'append', k: 'x' }], 'steps[0].v is missing, not a string'],
-    ['txn', [{ op: 'increment', k: 'x', v: 2 }], 'steps[0].v is 2, but a step that increments has none'],
+    [
+      'txn',
+      [{ op: 'increment', k: 'x', v: 2 }],
+      'steps[0].v is 2, but this field is not allowed for a step that increments',
+    ],
     ['txn', [{ op: 'set', k: 'x', v: ['a', 1] }], 'steps[0].v[1] is 1, not a string'],
     ['txn', [{ op: 'number', k: 'x', v: '1' }], 'steps[0].v is "1", not an integer'],
   ])('steps of a %s: %j', (op, steps, description) => {

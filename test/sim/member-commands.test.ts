@@ -25,7 +25,7 @@ describe('a move to an address where nothing answers', () => {
     expect(await errorOf(kv.members.move(moved, nowhere))).toMatchObject({
       code: 'CONFLICT',
       message: expect.stringContaining(
-        `no majority would be left (1 of 3 voters): bring back or replace ${down}`,
+        `the remaining voters are not a majority (1 of 3 voters): bring back or replace ${down}`,
       ),
     });
     await kv.put('a', '2');

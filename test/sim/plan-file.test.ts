@@ -80,7 +80,7 @@ describe('a plan is accepted', () => {
 
 describe('a plan is rejected', () => {
   it('when it is not JSON, not an object, or too long', () => {
-    expect(rejectionOfText('{"seed": 1,')).toMatch(/not a plan: it is not JSON/);
+    expect(rejectionOfText('{"seed": 1,')).toMatch(/invalid simulation plan: it is not JSON/);
     expect(rejectionOfText('[]')).toMatch(/not an object/);
     expect(rejectionOfText('null')).toMatch(/not an object/);
     expect(rejectionOfText(' '.repeat(70_000_000))).toMatch(/70000000 characters, the limit is/);
@@ -94,9 +94,9 @@ describe('a plan is rejected', () => {
   it.each([
     ['seed', undefined, 'seed is missing'],
     ['seed', 'one', 'seed is "one", not a whole number'],
-    ['safetyMs', -1, 'safetyMs is -1, it must be from 0'],
+    ['safetyMs', -1, 'safetyMs is -1, but must be from 0'],
     ['peerMode', 'udp', 'peerMode is "udp", not one of tcp, datagram'],
-    ['conditions.loss', 2, 'conditions.loss is 2, it must be from 0 to 1'],
+    ['conditions.loss', 2, 'conditions.loss is 2, but must be from 0 to 1'],
     ['knobs.segmentBytes', null, 'knobs.segmentBytes is null, not a number'],
     ['knobs.segmentByte', 1, 'knobs.segmentByte is not known'],
     ['machines', [], 'machines is empty'],
@@ -104,15 +104,15 @@ describe('a plan is rejected', () => {
     ['machines[1].name', 'n1', 'machines[1].name is "n1", which is already in use'],
     ['clients[0].name', 'n2', 'clients[0].name is "n2", which is already in use'],
     ['operations[4].kind', 'watch', 'operations[4].kind is "watch", not one of'],
-    ['operations[4].client', 99, 'operations[4].client is 99, the positions are 0 to'],
+    ['operations[4].client', 99, 'operations[4].client is 99, but must be an index from 0 to'],
     ['operations[4].atMs', 0, 'operations[4].atMs is 0, earlier than the'],
     ['faults[0].kind', 'meteor', 'faults[0].kind is "meteor"; the known faults are cut, flap'],
     ['faults[0].kind', undefined, 'faults[0].kind is missing'],
     ['faults[0]', 'crash', 'faults[0].kind is missing'],
     ['faults[0].atMs', 19_999, 'earlier than the previous item at 19999'],
-    ['core', { nodes: [0, 1], others: [] }, 'core must name each of the positions 0 to 4 once'],
+    ['core', { nodes: [0, 1], others: [] }, 'core must list each machine index from 0 to 4 exactly once'],
     ['core', { nodes: [0], others: [1, 2, 3, 4].map((node) => ({ node, state: 'dead' })) }, 'a majority'],
-    ['machines[1].clockRate', 1e9, 'machines[1].clockRate is 1000000000, it must be from 0.99 to 1.01'],
+    ['machines[1].clockRate', 1e9, 'machines[1].clockRate is 1000000000, but must be from 0.99 to 1.01'],
     ['machines[1].name', 'n'.repeat(65), 'machines[1].name has 65 bytes, the limit is 64'],
     [
       'machines[0].snapshotLogEntriesMax',
@@ -123,12 +123,16 @@ describe('a plan is rejected', () => {
     ['clients', Array(101).fill({}), 'clients has 101 items, the limit is 100'],
     ['operations', Array(100_001).fill({}), 'operations has 100001 items, the limit is 100000'],
     ['faults', Array(20_001).fill({}), 'faults has 20001 items, the limit is 20000'],
-    ['clients[0].concurrency', 1e6, 'clients[0].concurrency is 1000000, it must be from 1 to 1000'],
-    ['clients[0].timeoutMs', 1e15, 'clients[0].timeoutMs is 1000000000000000, it must be from 1 to'],
-    ['operations[4].valueBytes', 1e9, 'operations[4].valueBytes is 1000000000, it must be from 0 to 1048576'],
+    ['clients[0].concurrency', 1e6, 'clients[0].concurrency is 1000000, but must be from 1 to 1000'],
+    ['clients[0].timeoutMs', 1e15, 'clients[0].timeoutMs is 1000000000000000, but must be from 1 to'],
+    [
+      'operations[4].valueBytes',
+      1e9,
+      'operations[4].valueBytes is 1000000000, but must be from 0 to 1048576',
+    ],
     ['operations[4].key', 'k'.repeat(5_000), 'operations[4].key has 5000 bytes, the limit is 4096'],
     ['operations[4].key', 'é'.repeat(2_049), 'operations[4].key has 4098 bytes, the limit is 4096'],
-    ['safetyMs', 1e12, 'safetyMs is 1000000000000, it must be from 0 to 86400000'],
+    ['safetyMs', 1e12, 'safetyMs is 1000000000000, but must be from 0 to 86400000'],
     [
       'knobs.segmentBytes',
       1,
@@ -146,13 +150,17 @@ describe('a plan is rejected', () => {
     [[], {}, 'steps has 0 items for a transaction'],
     [[{ op: 'append', key: 'a' }], { kind: 'put' }, 'steps has 1 items for a put'],
     [[{ op: 'pop', key: 'a' }], {}, 'steps[0].op is "pop", not one of append, list, add, set'],
-    [[{ op: 'list', key: 'b' }], {}, 'key is "a", which none of its steps uses'],
+    [[{ op: 'list', key: 'b' }], {}, 'key is "a", but no step of the transaction uses that key'],
     [
       ['append', 'list'].map((op) => ({ op, key: 'a' })),
       {},
       'steps[1].key repeats the key of an earlier step',
     ],
-    [[{ op: 'add', key: 'a' }], { readsFirst: true }, 'readsFirst is true, but a step uses a set'],
+    [
+      [{ op: 'add', key: 'a' }],
+      { readsFirst: true },
+      'readsFirst is true, which is not allowed when a step operates on a set',
+    ],
   ])('when a transaction cannot be done: %j', (steps, others, description) => {
     const operation = { atMs: 0, client: 0, kind: 'transaction', key: 'a', condition: 'any', valueBytes: 1 };
     expect(rejectionOf('operations', [{ ...operation, steps, ...others }])).toContain(
@@ -180,12 +188,16 @@ describe('a plan is rejected', () => {
       rejectionOfText(JSON.stringify({ ...plan, faults: [...drawn, fault] }));
     const cut = { kind: 'cut', atMs: 500, untilMs: 900, ways: [['n1', 'n2']] };
     expect(refusal(cut)).toBe('none');
-    expect(refusal({ ...cut, untilMs: 100 })).toContain('faults[0].untilMs is 100, before its atMs 500');
+    expect(refusal({ ...cut, untilMs: 100 })).toContain(
+      "faults[0].untilMs is 100, which is earlier than the fault's start time (atMs 500)",
+    );
     expect(refusal({ ...cut, ways: [['n1', 'n9']] })).toContain('faults[0].ways[0] names "n9"');
     expect(refusal({ ...cut, ways: [['n1']] })).toContain('faults[0].ways[0] is ["n1"], not [from, to]');
-    expect(refusal({ ...cut, until: 3 })).toContain('faults[0].until is not known; the fields are kind');
+    expect(refusal({ ...cut, until: 3 })).toContain(
+      'faults[0].until is not a known field; the fields are kind',
+    );
     const restart = { kind: 'restart', atMs: 500, node: 3, downMs: 10 };
-    expect(refusal(restart)).toContain('faults[0].node is 3, the positions are -1 to 2');
+    expect(refusal(restart)).toContain('faults[0].node is 3, but must be an index from -1 to 2');
     const wipe = (node: number): object => {
       return { kind: 'damage', atMs: 500, node, downMs: 10, damage: 'wipe', position: 0 };
     };

@@ -45,7 +45,7 @@ test('a member without a vote tolerates no failure, and the single copy is point
     'voters: n1',
     'learners: n2',
     'failures tolerated: 0',
-    'warning: only n1 votes, so an acknowledged write may be on its disk alone',
+    'warning: n1 is the only voter, so an acknowledged write may exist only on its disk',
   ]);
   expect(metricOf(c, 'n1', 'cluster_learners')).toBe(1);
 });

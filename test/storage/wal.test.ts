@@ -100,13 +100,17 @@ describe('group commit', () => {
 
   it('rejects a gap and the removal of committed entries', () => {
     const wal = ready(newWorld());
-    expect(() => wal.append({ entries: [entry(3)] }, nothing)).toThrow('entry 3 appended where 2 is next');
+    expect(() => wal.append({ entries: [entry(3)] }, nothing)).toThrow(
+      'entry 3 cannot be appended: the next index is 2',
+    );
     const world = newWorld();
     const other = ready(world);
     other.noteCommitIndex(2);
     other.append({ entries: [entry(2)] }, nothing);
     world.run();
-    expect(() => other.append({ truncateSuffix: 2, entries: [] }, nothing)).toThrow('removed but committed');
+    expect(() => other.append({ truncateSuffix: 2, entries: [] }, nothing)).toThrow(
+      'from entry 2: it is committed',
+    );
   });
 });
 

@@ -117,12 +117,14 @@ test('nodes that trust only an intermediate link up, also after a reload', async
 test('an expired intermediate is no trust anchor, for a node or a client', async () => {
   const ended = makeCa('ended', { by: makeCa('other'), during: expired });
   const node = await startNode({ tls: policyOf(n1, [root, ended]), routes });
-  expect(await responseOf(node, makeUser('stock', ended))).toMatch('the trusted CA above it has expired');
+  expect(await responseOf(node, makeUser('stock', ended))).toMatch(
+    'the trusted CA that signed it has expired',
+  );
   const { pem: cert, keyPem: key } = makeNode('n2', ended);
   const server = await new TinyServer(0, { cert, key }).start();
   onTestFinished(() => server.stop());
   const options = { endpoints: [server.endpoint], tls: { ca: pemOf(root, ended) }, timeoutMs: waitTimeoutMs };
-  await expect(connect(options)).rejects.toThrow('it has expired, or its CA has');
+  await expect(connect(options)).rejects.toThrow('the certificate or its CA has expired');
 });
 
 describe('a client whose certificate has a URI', () => {
@@ -134,7 +136,7 @@ describe('a client whose certificate has a URI', () => {
     onTestFinished(() => server.stop());
     const options = { endpoints: [server.endpoint], timeoutMs: waitTimeoutMs };
     await expect(connect({ ...options, tls })).rejects.toThrow(
-      'it is for DNS:db1.example, and not for 127.0.0.1',
+      'it is valid for DNS:db1.example, not for 127.0.0.1',
     );
     await using kv = await connect({ ...options, tls: { ...tls, servername: 'db1.example' } });
     await kv.put('k', 'v');

@@ -146,12 +146,12 @@ describe('an inbound connection', () => {
     [
       'a client without a certificate',
       client,
-      'no certificate was presented: a client of this cluster must present one',
+      'no certificate was presented: a client of this cluster must present a certificate',
     ],
     [
       'a member without a certificate',
       member,
-      'no certificate was presented: a node of this cluster must present one',
+      'no certificate was presented: a node of this cluster must present a certificate',
     ],
     ['a user as a member', { ...member, ...orders }, 'members must present a node certificate'],
     ['a node as a client', { ...client, ...n2 }, 'clients must present a user certificate'],
@@ -215,7 +215,7 @@ describe('an inbound connection', () => {
 
   test('as a member needs a certificate also where clients need none', async () => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
-    expect((await come(node, member)).text).toMatch('a node of this cluster must present one');
+    expect((await come(node, member)).text).toMatch('a node of this cluster must present a certificate');
   });
 
   const admission = [

@@ -60,7 +60,9 @@ describe('an entry', () => {
     for (let length = 0; length < payload.length; length++) {
       expect(refusal(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
     }
-    expect(refusal(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain('1 bytes too many');
+    expect(refusal(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain(
+      '1 unexpected trailing bytes',
+    );
     for (let at = 0; at < payload.length; at++) {
       for (let byte = 0; byte < 256; byte++) {
         const changed = Buffer.from(payload);
@@ -110,16 +112,16 @@ describe('an entry', () => {
   });
 
   it.each<[string, (bytes: Buffer) => Buffer, RegExp]>([
-    ['of no bytes', () => Buffer.alloc(0), /ends too early/],
-    ['of an unknown kind', () => Buffer.of(9), /9 is not the number of a command/],
-    ['of an unknown operation', (bytes) => withByte(bytes, 41, 9), /9 is not the number of an operation/],
-    ['of a client without an operation', (bytes) => bytes.subarray(0, 41), /ends too early/],
+    ['of no bytes', () => Buffer.alloc(0), /the command is truncated/],
+    ['of an unknown kind', () => Buffer.of(9), /unknown command code 9/],
+    ['of an unknown operation', (bytes) => withByte(bytes, 41, 9), /unknown operation code 9/],
+    ['of a client without an operation', (bytes) => bytes.subarray(0, 41), /the command is truncated/],
     [
       'that is too long',
       (bytes) => Buffer.concat([bytes, Buffer.of(1)]),
-      /1 bytes follow the fields of the put/,
+      /the put has 1 unexpected trailing bytes/,
     ],
-    ['that is too short', (bytes) => bytes.subarray(0, -1), /ends too early/],
+    ['that is too short', (bytes) => bytes.subarray(0, -1), /the command is truncated/],
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
     ['with flags of a later level', (bytes) => withByte(bytes, 42, 4), /not supported by this version/],
@@ -143,7 +145,7 @@ describe('an entry', () => {
       });
       expect(refusal(encodeEntryPayload(times, 6, [bytes, put]))).toBeUndefined();
       const early = encodeEntryPayload(times, 5, [bytes]);
-      expect(refusal(early)?.message).toContain('belongs to format level 6, its entry to 5');
+      expect(refusal(early)?.message).toContain('needs format level 6, but its entry has level 5');
       expect(refusal(early, { ...thisSoftware, formatLevelMax: 5 })?.code).toBe('FORMAT');
     }
   });
@@ -183,7 +185,7 @@ describe('an entry', () => {
       return payload;
     };
     expect(refusal(claim(17, 3))?.message).toContain('truncated before command 2');
-    expect(refusal(claim(17, 0xffff_ffff))?.message).toContain('4294967295 commands are over the limit');
+    expect(refusal(claim(17, 0xffff_ffff))?.message).toContain('4294967295 commands, over the limit');
     expect(refusal(claim(21, 0xffff_ffff))?.message).toContain('over the limit');
     expect(refusal(claim(27, 3))?.message).toContain('truncated inside command 1');
   });
@@ -210,7 +212,7 @@ describe('a format level', () => {
     expect(refusal(encodeEntryPayload(times, 2, [put, range]), newer)).toBeUndefined();
     const below = refusal(encodeEntryPayload(times, 1, [put, range]), newer);
     expect(below?.code).toBe('PROTOCOL');
-    expect(below?.message).toContain('deleteRange belongs to format level 2, its entry to 1');
+    expect(below?.message).toContain('deleteRange needs format level 2, but its entry has level 1');
     expect(refusal(encodeEntryPayload(times, 1, [put, range]), older)).toMatchObject({ code: 'FORMAT' });
     expect(refusal(encodeEntryPayload(times, 1, [put, range]))).toBeUndefined();
   });

@@ -146,7 +146,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
     for (const number of [0, 99, 2 ** 40, null, 'x', [1]] as WireValue[]) {
       const error = errorOf(() => protocol.decode(packValue([[number, 1, 2, 3]])));
-      expect(error?.message).toContain(`frame 0: position 0 is not the number of a ${protocol.name} frame`);
+      expect(error?.message).toContain(`frame 0: field 0 is not a known ${protocol.name} frame type`);
     }
   });
 

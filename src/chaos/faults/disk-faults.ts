@@ -65,7 +65,7 @@ export function tearTail(directories: NodeDirectories, prng: Prng): string | und
     }
     writeSync(file, bytes, 0, bytes.length, from);
     const unsynced = newest.writtenBytes - from;
-    return `${newest.path}: bytes ${from} to ${to} ${mode}, of which ${unsynced} were written and not synced`;
+    return `${newest.path}: bytes ${from} to ${to} ${mode}, of which ${unsynced} were written but not yet synced`;
   } finally {
     closeSync(file);
   }
@@ -85,7 +85,7 @@ export function corruptLog(directories: NodeDirectories, prng: Prng): string | u
   const synced = `synced up to ${segment.syncedBytes}`;
   if (prng.chance(0.3)) {
     truncateSync(segment.fullPath, at);
-    return `${segment.path}: cut off at ${at}, ${synced}`;
+    return `${segment.path}: truncated at ${at}, ${synced}`;
   }
   return `${segment.path}: ${flipBit(segment.fullPath, at, prng)}, ${synced}`;
 }

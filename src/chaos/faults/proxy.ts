@@ -63,7 +63,8 @@ export class Proxy {
       this.server.once('error', reject);
       this.server.listen(0, '127.0.0.1', () => {
         const address = this.server.address();
-        if (address === null || typeof address === 'string') reject(new Error('the proxy got no port'));
+        if (address === null || typeof address === 'string')
+          reject(new Error('the proxy could not bind a port'));
         else resolve(address.port);
       });
     });

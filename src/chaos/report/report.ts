@@ -66,7 +66,7 @@ function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats
   const { tested } = verdict;
   const hasLowCoverage = verdict.result === 'holds' && !tested.isEnough;
   const { sign, words: description } = hasLowCoverage
-    ? { sign: '–', words: 'passed, but little was tested' }
+    ? { sign: '–', words: 'passed with low coverage' }
     : signs[verdict.result];
   return `<header>
 <p class="brand">kvorum chaos · ${formatCount(plan.nodes, 'node')} · seed ${plan.seed}</p>
@@ -120,7 +120,7 @@ function facts(
       `${formatNumber(rate)} per second, ${formatCount(stats.keys, 'key')}`,
     ],
     ['acknowledged', formatNumber(ok), `${formatNumber(stats.acknowledgedWrites)} of them writes`],
-    ['outcome unknown', formatNumber(unknown), 'checked as both applied and not applied'],
+    ['outcome unknown', formatNumber(unknown), 'the checker allows either outcome'],
     ['failed', formatNumber(failed), 'rejected, or a condition was false'],
     ['faults', formatNumber(stats.faultsDone), describeSkipped(stats.faultsSkipped)],
     [

@@ -37,7 +37,7 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
     ...(header.keepsRevisions === true
       ? [['migration', 'from release a046669: a restore keeps the revisions']]
       : []),
-    ['log', `up to entry ${index} of term ${term}, written ${dateOf(header.wallTimeMs)}`],
+    ['log', `up to log index ${index} (term ${term}), written ${dateOf(header.wallTimeMs)}`],
     ...uncommittedRows(header),
     ['format level', String(formatLevel)],
     ['size', formatBytes(bytes)],
@@ -49,18 +49,18 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
 function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[][] {
   if (source === 'member') return [];
   const open = index - commitIndex;
-  if (open === 0) return [['committed', 'all of it, as far as the node knew']];
+  if (open === 0) return [['committed', "the whole log, according to the node's commit index"]];
   const entries = open === 1 ? 'the last entry' : `the last ${open} entries`;
   return [
     [
       'committed',
-      `up to entry ${commitIndex}; ${entries} may be uncommitted, with writes that were never acknowledged`,
+      `up to log index ${commitIndex}; ${entries} may be uncommitted, with writes that were never acknowledged`,
     ],
   ];
 }
 
 export function contentsOf({ versions, deletions, bytes }: BackupTotals): string {
-  const counts = `${versions} ${versions === 1 ? 'version' : 'versions'} and ${deletions} deletions of keys`;
+  const counts = `${versions} ${versions === 1 ? 'version' : 'versions'} of keys and ${deletions} tombstones`;
   return `${counts}, ${formatBytes(bytes)}`;
 }
 

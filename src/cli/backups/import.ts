@@ -109,9 +109,9 @@ async function raiseTo(client: KvorumClient, wanted: number, options: ImportOpti
 }
 
 function summaryOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
-  const why = only === 'absent' ? 'a different value exists' : 'written since the export';
+  const why = only === 'absent' ? 'a different value exists' : 'modified since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
-  return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} had their value already${others}`;
+  return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
 }
 
 async function writeBatch(

@@ -122,7 +122,7 @@ async function readBackup(file: string, readsAll: boolean, isShown: boolean): Pr
   } finally {
     progress?.end();
   }
-  if (found === undefined) throw new Error('a complete backup has no header');
+  if (found === undefined) throw new Error('the backup was read to its end without a header');
   return { file, bytes, ...found };
 }
 

@@ -44,16 +44,17 @@ function verdictLines(backups: readonly ReadBackup[]): string[] {
   const [best, next] = backups;
   if (best === undefined || next === undefined) return [];
   const { term, index, revision, commitIndex } = best.header;
-  const end = `entry ${index} of term ${term}, revision ${revision}`;
+  const end = `log index ${index}, term ${term}, revision ${revision}`;
   const equal = backups.filter(({ header }) => compare(header, best.header) === 0);
   const names = equal.map(({ file }) => file).join(', ');
   const fact = equal.length > 1 ? `${names} are equally up to date` : `${names} is the most up to date`;
-  const lines = [`${fact}: up to ${end}.`];
+  const lines = [`${fact} (${end}).`];
   const sameEnd = next.header.term === term && next.header.index === index;
-  if (equal.length === 1 && sameEnd) lines.push('Other backups end at the same entry, but have no history.');
-  lines.push('Later writes are in none of these backups.');
+  if (equal.length === 1 && sameEnd)
+    lines.push('Other backups end at the same log index, but were saved without history.');
+  lines.push('None of these backups contains writes after that point.');
   if (commitIndex < index) {
-    lines.push(`Entries after ${commitIndex} may never have been acknowledged: a restore keeps them.`);
+    lines.push(`Log entries after index ${commitIndex} may be uncommitted. A restore applies them anyway.`);
   }
   return lines;
 }

@@ -85,7 +85,9 @@ export function differences(before: EarlierReport, now: BenchReport): string[] {
   return (['machine', 'settings'] as const).flatMap((part) =>
     Object.entries(now[part]).flatMap(([name, value]) => {
       const earlier = before[part][name];
-      return earlier === value ? [] : [`${name}: then ${earlier ?? 'unknown'}, now ${value}`];
+      return earlier === value
+        ? []
+        : [`${name}: ${earlier ?? 'unknown'} in the earlier run, ${value} in this one`];
     }),
   );
 }
@@ -95,7 +97,9 @@ export function reportLines(report: BenchReport): string[] {
   const lines = [`${machine['cores']} cores, ${machine['processor']}, Node ${machine['node']}`];
   if (report.memory.length > 0) {
     const parts = report.memory.map(({ id, rssAnonBytes }) => `${id} ${formatBytes(rssAnonBytes)}`);
-    lines.push(`anonymous memory after ${report.settings['keys']} keys: ${parts.join(', ')}`);
+    lines.push(
+      `anonymous resident memory after writing ${report.settings['keys']} keys: ${parts.join(', ')}`,
+    );
   }
   if (report.results.length > 0) lines.push(...resultLines(report.results));
   if (report.failover.length > 0) lines.push(...failoverLines(report.failover));
@@ -127,7 +131,7 @@ function resultLines(results: readonly BenchResult[]): string[] {
   const lines = alignColumns([[...head, 'CPU µs per operation'], ...rows], [1, 2, 3, 4, 5, 6, 7, 8]);
   for (const result of results.filter(({ unsent }) => unsent > 0)) {
     lines.push(
-      `${operationName(result)}: ${result.unsent} requests were due and not sent, because ${result.clients} were in flight: the cluster did not keep up, so the latencies are lower bounds`,
+      `${operationName(result)}: ${result.unsent} scheduled requests were not sent, because the limit of ${result.clients} in flight was reached: the cluster could not sustain --rate, so the latencies are lower bounds`,
     );
   }
   const failure = results.find((result) => result.firstFailure !== undefined)?.firstFailure;

@@ -69,7 +69,8 @@ export async function renew(
   { folder: directory, all: isAll = false, host: hosts, json }: RenewalFlags,
 ): Promise<void> {
   if (isAll && names.length > 0) throw new UsageError('give names or --all, not both');
-  if (hosts !== undefined && names.length === 0) throw new UsageError('--host needs the names of nodes');
+  if (hosts !== undefined && names.length === 0)
+    throw new UsageError('--host requires node names as arguments');
   const renewals = renewCertificates(directory, { names, isAll, hosts }, Date.now());
   if (renewals.length === 0) printMessage(`${directory} has no node or user certificates`);
   for (const renewal of renewals) {
@@ -149,7 +150,7 @@ function reportLines(report: CertificateReport): string[] {
   const rows = [
     ['identity', identity ?? subject],
     ['issuer', issuer],
-    ...(isAuthority ? [] : [['signed by', signedBy ?? 'no CA that is trusted here']]),
+    ...(isAuthority ? [] : [['signed by', signedBy ?? 'an untrusted CA']]),
     ['valid', `${dayOf(report.validFrom)} to ${dayOf(report.validUntil)}, ${left}`],
     ['SHA-256', fingerprint],
     ['key SHA-256', keyFingerprint],
@@ -194,7 +195,7 @@ async function writeNext(directory: string, all: readonly Issued[]): Promise<voi
   );
   if (ending === undefined) return;
   printMessage(
-    `${paint('yellow', 'warning')}: the CA expires first, on ${dayOf(ending.validTo)}: ${commandFor('rotate', directory)} replaces it`,
+    `${paint('yellow', 'warning')}: the CA expires before this certificate, on ${dayOf(ending.validTo)}: ${commandFor('rotate', directory)} replaces it`,
   );
 }
 

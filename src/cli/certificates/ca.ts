@@ -56,7 +56,7 @@ export function initCa(directory: string, cluster: string, days: number, nowMs: 
   }
   if (existsSync(authorities)) {
     throw new UsageError(
-      `${authorities} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder creates another one elsewhere`,
+      `${authorities} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
     );
   }
   prepareKeyDirectory(directory);

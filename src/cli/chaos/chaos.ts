@@ -55,7 +55,8 @@ const minutesMax = 180;
 const whyNotLonger = 'all operations are kept in memory and checked at once';
 const loadProcesses = 3;
 
-const minCoverageHelp = 'also fail if the run tested too little, for example on an overloaded machine';
+const minCoverageHelp =
+  'also fail if coverage is too low (few operations or faults), for example on an overloaded machine';
 
 export function addChaosCommand(program: Command): void {
   const count = (flags: string, description: string, min: number, max: number): Option =>

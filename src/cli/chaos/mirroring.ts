@@ -45,7 +45,7 @@ export class Mirroring implements MirrorControl {
   private mustOverwrite = false;
   private timesAnew = 0;
   /** The reason to report if the switch-over does not complete. */
-  private trouble = 'it did not finish in time';
+  private trouble = 'the mirror did not catch up before the timeout';
 
   constructor(options: MirroringOptions) {
     this.options = options;
@@ -58,7 +58,8 @@ export class Mirroring implements MirrorControl {
       directory,
       ports: await freePorts(1),
       onExit: (_nodeId, { expected, lastLines }) => {
-        if (!expected) this.trouble = `its node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
+        if (!expected)
+          this.trouble = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
       },
     });
     cluster.startAll();

@@ -176,7 +176,7 @@ function testedLines(evidence: ChaosEvidence, tested: Coverage): string[] {
     counts.map(([kind, count]) => `${formatNumber(count)} ${kind}`).join(', ') || 'none';
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
   return [
-    `acknowledged: ${kinds(Object.entries(stats.acknowledgedByKind))}; ${formatCount(stats.conflicts, 'conflict')}, ${formatNumber(stats.unknown)} of unknown outcome, ${formatNumber(stats.carriedOver)} retried with the next leader`,
+    `acknowledged: ${kinds(Object.entries(stats.acknowledgedByKind))}; ${formatCount(stats.conflicts, 'conflict')}, ${formatNumber(stats.unknown)} of unknown outcome, ${formatNumber(stats.carriedOver)} retried across a leader change`,
     `faults: ${kinds(stats.faultsByKind)}`,
     `the cluster had a leader ${formatPercent(ledShare)} of the time; longest time without an acknowledged write: ${formatDuration(stats.longestGapMs)}`,
     `leader changes: ${leaderChanges.length}, not explained by a fault: ${unexplained.length}`,

@@ -95,7 +95,7 @@ export class ChaosProcesses implements NodeControl {
       },
       onExit: (nodeId, { code, signal, expected, lastLines }) => {
         const how = signal ?? `code ${code}`;
-        this.log(nodeId, `-- ended with ${how}${expected ? '' : ', by itself'}`);
+        this.log(nodeId, `-- ended with ${how}${expected ? '' : ', unexpectedly'}`);
         const failure = this.failures.get(nodeId);
         this.failures.delete(nodeId);
         if (expected || this.churn.mayExit(nodeId)) return;

@@ -74,7 +74,7 @@ export class Restoration {
       await writeFile(path, source, { mode: 0o600 });
       saved.push({ nodeId, path, header: source.header });
     }
-    const best = defined(ranked(saved)[0]?.[0], 'a node to save');
+    const best = defined(ranked(saved)[0]?.[0], 'a surviving node to back up');
     await rename(best.path, this.options.path);
     return { nodeId: best.nodeId, revision: best.header.revision };
   }

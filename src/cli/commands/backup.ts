@@ -67,7 +67,7 @@ function addSave(backup: Command): void {
     });
 }
 
-const files = 'backup files; those of one cluster are listed with the most up-to-date first';
+const files = 'backup files; backups of the same cluster are listed newest first';
 
 function addVerify(backup: Command): void {
   backup

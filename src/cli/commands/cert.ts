@@ -65,7 +65,7 @@ function addNode(cert: Command): void {
     .argument('<ids...>', 'node IDs')
     .option(
       '--host <host>',
-      'host name or IP address of the nodes, in addition to the one in the cluster file and to localhost; can be repeated',
+      'host name or IP address of the nodes, added to localhost and the host in the cluster file; can be repeated',
       repeated,
     )
     .action(async (ids: string[], flags: Actions.IssueFlags) => (await load()).make('node', ids, flags));

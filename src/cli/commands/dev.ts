@@ -71,11 +71,11 @@ export function choosePorts(flags: DevFlags): number[] {
   const first = saved?.[0] ?? flags.port ?? defaultDevPort;
   const count = saved?.length ?? flags.nodes ?? 3;
   if (saved !== undefined && existsSync(join(flags.dataDir, 'n1'))) {
-    const holds = `${flags.dataDir} holds a cluster of ${count} nodes from port ${first}`;
+    const holds = `${flags.dataDir} holds a cluster of ${count} nodes, starting at port ${first}`;
     if ((flags.nodes ?? count) !== count)
-      throw new UsageError(`${holds}: --nodes ${flags.nodes} needs another --data-dir`);
+      throw new UsageError(`${holds}: to use --nodes ${flags.nodes}, give a different --data-dir`);
     if ((flags.port ?? first) !== first)
-      throw new UsageError(`${holds}: --port ${flags.port} needs another --data-dir`);
+      throw new UsageError(`${holds}: to use --port ${flags.port}, give a different --data-dir`);
     return saved;
   }
   const from = flags.port ?? defaultDevPort;
@@ -220,7 +220,7 @@ class DevSession {
       return;
     }
     printMessage(
-      paint('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; r starts it again' : ''}`),
+      paint('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`),
     );
     this.report(this.monitor?.afterExit());
   }

@@ -61,5 +61,5 @@ export async function ignoredJoinFlags(
   const { describeJoinMismatch: joinedOtherwise } = await import('../../server/members/join-retry.js');
   const fact = joinedOtherwise(directory, { replaces, isLearner });
   if (fact === undefined) return undefined;
-  return `warning: ${fact}, and that still applies: use kvorum member replace, promote or remove to change it`;
+  return `warning: ${fact}, and the new options were ignored: use kvorum member replace, promote or remove to change it`;
 }

@@ -81,7 +81,7 @@ async function keepAlive(
       if (report === undefined) continue;
       const { ttlMs } = report;
       if (flags.json) await writeJson({ id, ttlMs });
-      else await writeLine(`lease ${id} lives for another ${seconds(ttlMs)}`);
+      else await writeLine(`lease ${id} expires in ${seconds(ttlMs)}`);
       if (flags.once) return;
       // Keep retrying for as long as the lease may still be alive.
       timeoutMs = ttlMs;

@@ -20,7 +20,7 @@ export function addMemberCommands(program: Command): void {
   addChange(
     member,
     'promote',
-    'promote a joined node to voter now, even if that makes the number of voters even',
+    'promote a learner to voter now, even if that makes the number of voters even',
   );
   addReplace(member);
   addChange(

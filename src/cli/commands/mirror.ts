@@ -57,12 +57,12 @@ export function addMirrorCommand(program: Command): void {
     )
     .option(
       '--switch-over',
-      'exit once the target has every write made before this command, and make it an independent cluster',
+      'wait until the target has every write made before this command, then end the mirroring so that clients can use the target',
     )
     .addOption(
       new Option(
         '--source-lost',
-        'switch over without the source: the target takes over with what it has, and no mirror writes to it again',
+        'switch over although the source is unreachable; writes that were not yet copied are lost, and the target rejects further mirroring',
       ).conflicts('overwrite'),
     )
     .action((flags: MirrorFlags) =>
@@ -89,7 +89,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     const { code, message, details } = error;
     throw new KvorumError(
       code,
-      `the source cannot be reached: ${message}; if it is lost, add --source-lost to switch over with what the target has`,
+      `the source cannot be reached: ${message}; if it is lost, add --source-lost to switch over and lose the writes that were not yet copied`,
       { details, cause: error },
     );
   }
@@ -105,7 +105,7 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
   if (flags.json) await writeJson({ phase, revision, partial });
   else
     printMessage(
-      `the target has taken over at revision ${revision} of the source; later writes to the source are not in it`,
+      `switched over at source revision ${revision}; the target does not contain later writes to the source`,
     );
 }
 

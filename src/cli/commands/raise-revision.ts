@@ -7,11 +7,7 @@ import { writeJson, writeLine } from '../terminal/output.js';
 export function addRaiseRevisionCommand(program: Command): void {
   addClientFlags(program.command('raise-revision'))
     .description('move the revision forward, so that later fencing tokens are higher; it cannot be undone')
-    .argument(
-      '<revision>',
-      'the lowest revision to move to; rounded up to a multiple of 2^20',
-      integerParser(1),
-    )
+    .argument('<revision>', 'the minimum new revision; rounded up to a multiple of 2^20', integerParser(1))
     .action(async (wanted: number, flags: ClientFlags) => {
       const revision = await withClient(flags, (client) =>
         client.raiseRevision(wanted, { timeoutMs: flags.timeout }),

@@ -58,7 +58,7 @@ export function addStartCommand(program: Command): void {
         'KVORUM_JOIN_TOKEN',
       ),
     )
-    .option('--replace <id>', 'with --join: the member that this node replaces once it has caught up')
+    .option('--replace <id>', 'with --join: the member to replace once this node has caught up')
     .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
     .option(
       '--restore <file>',
@@ -113,7 +113,9 @@ async function runStart(flags: StartFlags): Promise<void> {
   void stopRequested.then(() => {
     stopping.abort();
     setTimeout(() => {
-      printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms, ending now`);
+      printMessage(
+        `kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms; exiting immediately`,
+      );
       void endProcess(exitCodes.failure);
     }, stopTimeMs).unref();
   });
@@ -155,7 +157,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     await backup?.close();
   }
   const { listen, address } = server;
-  const where = listen === address ? address : `${listen}, known as ${address}`;
+  const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${visible(text)}\n`);
   void followJoin(flags, server, stopping.signal);

@@ -136,7 +136,9 @@ function quorumLines(status: ClusterStatus): string[] {
   ];
   if (notJoined.length > 0) lines.push(`not joined since the restore: ${notJoined.join(', ')}`);
   if (voters.length === 1 && learners.length + notJoined.length > 0) {
-    lines.push(`warning: only ${voters.join()} votes, so an acknowledged write may be on its disk alone`);
+    lines.push(
+      `warning: ${voters.join()} is the only voter, so an acknowledged write may exist only on its disk`,
+    );
   }
   return lines;
 }

@@ -79,7 +79,7 @@ export function levelLines({ nodes }: ClusterStatus): string[] {
       ? [id, version, String(formatLevel), String(formatLevelMax), String(protocolMax)]
       : [id, 'unreachable'],
   );
-  const head = ['node', 'version', 'format', 'knows up to', 'protocol'];
+  const head = ['node', 'version', 'format', 'supports up to', 'protocol'];
   return fitColumns([head, ...rows], [2, 3, 4], outputWidth());
 }
 

@@ -79,7 +79,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     watch.started.then(
       (revision) => {
         next ??= revision + 1;
-        if (!flags.json) printMessage(`watching from revision ${next} on`);
+        if (!flags.json) printMessage(`watching from revision ${next}`);
       },
       () => undefined,
     );

@@ -148,7 +148,7 @@ export class Mirror {
     if (ofSource?.source === targetId && ofSource.phase !== 'released') {
       throw new KvorumError(
         'IDENTITY',
-        `the source is itself a mirror of the target, so each would follow the other: end that mirror with --switch-over, or delete the key ${recordKey} of the source`,
+        `the source is itself a mirror of the target, which would create a replication loop: end that mirror with --switch-over, or delete the key ${recordKey} of the source`,
       );
     }
     return sourceId;
@@ -164,7 +164,7 @@ export class Mirror {
       if (!isMirrored(entry)) continue;
       throw new KvorumError(
         'CONFLICT',
-        `the target has keys of its own, such as ${escapeKey(entry.key)}: if it has taken over, it is in use and no mirror should write to it; ${overwriteAdvice}`,
+        `the target is not empty (it contains ${escapeKey(entry.key)}): do not mirror into a cluster that clients write to; ${overwriteAdvice}`,
       );
     }
   }
@@ -182,7 +182,7 @@ export class Mirror {
       if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
       throw new KvorumError(
         'CONFLICT',
-        `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if the target has taken over, release it with --switch-over --source-lost; ${overwriteAdvice}`,
+        `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if clients now use the target, end the mirroring with --switch-over --source-lost; ${overwriteAdvice}`,
       );
     }
   }

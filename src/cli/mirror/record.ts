@@ -89,7 +89,7 @@ export const overwriteAdvice =
 export function releasedError({ source, revision }: MirrorRecord): KvorumError {
   return new KvorumError(
     'CONFLICT',
-    `the target took over from cluster ${source} at its revision ${revision}, and no mirror may write to it; to discard its data and mirror to it again, delete its key ${recordKey} and use --overwrite`,
+    `the target rejects mirroring because it was switched over from cluster ${source} at source revision ${revision}; to discard the target's data and mirror again, delete the key ${recordKey} in the target and use --overwrite`,
   );
 }
 
@@ -114,6 +114,6 @@ export function rejectionOf(
   if (before === now) return undefined;
   return new KvorumError(
     'CONFLICT',
-    `the target is a mirror of the range ${before} ({} means all keys), not of ${now}; give that range, or another target; ${overwriteAdvice}`,
+    `the target is a mirror of the range ${before} ({} means all keys), not of ${now}; use the same range, or a different target; ${overwriteAdvice}`,
   );
 }

@@ -63,6 +63,6 @@ async function release(target: Kvorum, signal: AbortSignal): Promise<MirrorRecor
   }
   throw new KvorumError(
     'CONFLICT',
-    'a mirror is still writing to the target, so its source is not lost: stop it first',
+    'a mirror is still writing to the target, so the source is still reachable: stop that mirror before using --source-lost',
   );
 }

@@ -48,9 +48,7 @@ export function checkFlagCombinations(
     );
   }
   if (flags.floors === true && flags.minutes === undefined && (flags.seeds ?? seedsDefault) < manySeeds) {
-    throw new UsageError(
-      `--floors needs --seeds ${manySeeds} or more: fewer seeds may miss rare events by chance`,
-    );
+    throw new UsageError(`--floors needs --seeds ${manySeeds} or more: fewer seeds may miss rare events`);
   }
   const ofSeeds = (['seeds', 'seed', 'minutes'] as const).find(isGiven);
   if (flags.replay !== undefined && ofSeeds !== undefined) {

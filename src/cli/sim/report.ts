@@ -133,7 +133,7 @@ export class SimReport {
       lines.push(`minimum coverage was not checked: only ${this.seeds} of ${manySeeds} seeds ran`);
     for (const { name, seedsMin } of this.missed ?? []) {
       lines.push(
-        `${paint('red', 'too rare')}: ${name}: in ${this.seedsWith(name)} of ${this.seeds} seeds, should be in ${seedsMin}`,
+        `${paint('red', 'too rare')}: ${name}: occurred in ${this.seedsWith(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,
       );
     }
     lines.push(`${this.outcome}${this.interrupted ? ', interrupted' : ''}`);
@@ -195,7 +195,7 @@ function failureLines({
 }: Failure): string[] {
   const [head = '', ...rest] = message.split('\n');
   return [
-    `${paint('red', `seed ${seed}`)}: ${kind}, breaks ${promise} on ${where}: ${head}`,
+    `${paint('red', `seed ${seed}`)}: ${kind}, violates ${promise} on ${where}: ${head}`,
     ...rest.slice(0, 8).map((line) => `  ${line}`),
     `  ${nodes} nodes; faults: ${families.join(', ') || 'none'}`,
     ...(events === undefined ? [] : [`  shrunk to ${events} faults and operations`]),

@@ -85,7 +85,7 @@ export function addSimCommand(program: Command): void {
     .addOption(
       new Option('--workers <count>', 'number of worker threads')
         .argParser(integerParser(1, 256))
-        .default(availableParallelism(), 'one per processor'),
+        .default(availableParallelism(), 'one per CPU core'),
     )
     .option('--json', 'print one JSON document')
     .addHelpText('after', helpText)

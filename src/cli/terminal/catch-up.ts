@@ -31,7 +31,7 @@ export async function showCatchUp({ look, wait, say }: CatchUpEnv): Promise<void
     const now = await look();
     if (now === undefined) return;
     if (now.appliedIndex >= goal) {
-      say(`caught up with the cluster at entry ${now.appliedIndex}`);
+      say(`caught up with the cluster at log index ${now.appliedIndex}`);
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
@@ -43,5 +43,5 @@ export async function showCatchUp({ look, wait, say }: CatchUpEnv): Promise<void
 function lineOf({ appliedIndex, snapshotBytes, trouble }: CatchUpSample, goal: number): string {
   const snapshot = snapshotBytes === 0 ? '' : `, ${formatBytes(snapshotBytes)} of a snapshot received`;
   const seen = trouble === '' ? '' : ` (the leader reports: ${trouble})`;
-  return `catching up: entry ${appliedIndex} of ${goal}${snapshot}${seen}`;
+  return `catching up: log index ${appliedIndex} of ${goal}${snapshot}${seen}`;
 }

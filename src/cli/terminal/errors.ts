@@ -59,7 +59,7 @@ export class ErrorReporter {
   private onExit(exitCode: number): void {
     if (!this.json || this.isReported || exitCode === exitCodes.ok) return;
     const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
-    const message = kind === undefined ? `ended with ${exitCode}` : exitCodeDescriptions[kind];
+    const message = kind === undefined ? `exited with code ${exitCode}` : exitCodeDescriptions[kind];
     printMessageSync(jsonOf({ error: { code: codeOf(kind ?? 'failure'), message, exitCode } }));
   }
 }

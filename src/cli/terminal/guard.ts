@@ -29,7 +29,7 @@ export function parseGuard(text: string): Guard {
   // The key itself may contain an @.
   const [, key = '', token] = /^(.+)@([1-9]\d*)$/s.exec(text) ?? [];
   if (token === undefined) {
-    throw new InvalidArgumentError('It must be the key of a lock, @ and its token, such as jobs/1f@42.');
+    throw new InvalidArgumentError('It must have the form <lock key>@<fencing token>, such as jobs/1f@42.');
   }
   return { key: parseText(key), token: Number(token) };
 }

@@ -149,7 +149,7 @@ const unitsMs = new Map([
 export function parseDuration(text: string): number {
   const milliseconds = millisecondsOf(text);
   if (milliseconds >= 1 && milliseconds <= 2_147_483_647) return milliseconds;
-  throw new InvalidArgumentError('It must be a time from 1ms to 24d, for example 500ms, 5s or 1m.');
+  throw new InvalidArgumentError('It must be a duration from 1ms to 24d, for example 500ms, 5s or 1m.');
 }
 
 /** As `parseDuration`, for the TTL of a key, lease or lock, which may be longer than any timeout. */
@@ -158,7 +158,7 @@ export function parseTtl(text: string): number {
   if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax)
     return milliseconds;
   throw new InvalidArgumentError(
-    'It must be a time from 1s to 30d (1000 .. 2592000000 ms), for example 15s, 5m or 12h.',
+    'It must be a duration from 1s to 30d (1000 .. 2592000000 ms), for example 15s, 5m or 12h.',
   );
 }
 
@@ -166,9 +166,7 @@ export function parseTtl(text: string): number {
 function millisecondsOf(text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
-    throw new InvalidArgumentError(
-      `It needs its unit: ${number}s for seconds, ${number}ms for milliseconds.`,
-    );
+    throw new InvalidArgumentError(`It needs a unit: ${number}s for seconds, ${number}ms for milliseconds.`);
   }
   return Math.round(Number(number) * (unitsMs.get(unit ?? '') ?? Number.NaN));
 }
@@ -228,7 +226,9 @@ export function wordListParser<Word extends string>(allowed: readonly Word[]): (
 export function parseConsistency(text: string): ConsistencyLevel {
   if (text === 'linearizable' || text === 'leaderLease' || text === 'serializable') return text;
   if (/^\d/.test(text)) return { maxStalenessMs: parseDurationOrMilliseconds(text) };
-  throw new InvalidArgumentError('It must be linearizable, serializable, leaderLease, or a time such as 2s.');
+  throw new InvalidArgumentError(
+    'It must be linearizable, serializable, leaderLease, or a duration such as 2s.',
+  );
 }
 
 /** Limit on the input read from stdin. The cluster enforces its own, lower limit. */

@@ -59,7 +59,8 @@ class ClockProbe implements LinkOwner {
   /** Gives up without calling back. */
   stop(): void {
     this.timeout.clear();
-    if (this.link !== undefined) this.context.close(this.link, 'cluster time not needed any more');
+    if (this.link !== undefined)
+      this.context.close(this.link, 'the cluster time request is no longer needed');
     this.link = undefined;
   }
 

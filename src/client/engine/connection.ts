@@ -141,7 +141,7 @@ export class Connection implements LinkOwner, RequestCarrier {
         if (this.isSuspect) this.events.onSuspect(this);
       },
       silent: (silentMs) =>
-        this.fail(new KvorumError('UNAVAILABLE', `silent for ${Math.round(silentMs)} ms`)),
+        this.fail(new KvorumError('UNAVAILABLE', `no data received for ${Math.round(silentMs)} ms`)),
     });
   }
 
@@ -404,7 +404,10 @@ export class Connection implements LinkOwner, RequestCarrier {
       return;
     }
     if (frame.kind !== 'error' && frame.kind !== request.rule.answer) {
-      throw new KvorumError('PROTOCOL', `the node answered a ${request.request.kind} with ${frame.kind}`);
+      throw new KvorumError(
+        'PROTOCOL',
+        `the node sent an unexpected ${frame.kind} response to a ${request.request.kind} request`,
+      );
     }
     this.outstanding.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
@@ -506,6 +509,6 @@ export class Connection implements LinkOwner, RequestCarrier {
   private onDialAlarm(): void {
     if (this.state === 'down') this.dial();
     else
-      this.fail(new KvorumError('UNAVAILABLE', `no answer within ${this.context.limits.dialTimeoutMs} ms`));
+      this.fail(new KvorumError('UNAVAILABLE', `no response within ${this.context.limits.dialTimeoutMs} ms`));
   }
 }

@@ -184,7 +184,7 @@ export class Connections {
       const { address, state, lastError } = connection;
       if (state === 'parked') continue;
       reasons[address] =
-        state === 'ready' ? this.describeLeaderView(connection) : (lastError?.message ?? 'no answer yet');
+        state === 'ready' ? this.describeLeaderView(connection) : (lastError?.message ?? 'no response yet');
     }
     return reasons;
   }
@@ -194,10 +194,10 @@ export class Connections {
     if (leaderId === undefined) {
       return `connected to ${nodeId}, which knows no leader${noLeaderWords === '' ? '' : `: ${noLeaderWords}`}`;
     }
-    if (leaderId === nodeId) return `connected to ${nodeId}, which leads`;
+    if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
     if (!this.endpointsOnly || this.readyTo(leaderId) !== undefined) return follows;
-    return `${follows}; ${leaderId} is not among the endpoints that answered, and only they may be used`;
+    return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }
 
   // ---- connection events
@@ -219,7 +219,7 @@ export class Connections {
       throw error;
     }
     if (hello.clusterId === '')
-      return new KvorumError('UNAVAILABLE', 'the node has not formed a cluster yet');
+      return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
     context.clusterId ??= hello.clusterId;
     if (this.isSuccessor(hello, context.clusterId, seen)) {
       context.lineage.left(context.clusterId);
@@ -378,7 +378,7 @@ export class Connections {
     const { address } = connection;
     if (this.endpoints.includes(address)) return;
     if (this.members.some((member) => member.address === address)) return;
-    connection.stop('not a member any more');
+    connection.stop('no longer a member');
     this.byAddress.delete(address);
   }
 

@@ -118,7 +118,7 @@ export class Dispatcher {
   private isTooNew(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
     const level = request.rule.level(request.request);
     if (level <= formatLevelMax) return false;
-    const message = `${nodeId} runs an older version, which knows format level ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;
+    const message = `${nodeId} runs an older version, which supports format levels up to ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;
     this.fail(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
     return true;
   }

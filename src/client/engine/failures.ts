@@ -51,7 +51,7 @@ export function deadlineError(
       return new KvorumError('UNAVAILABLE', message, { outcome, details });
     }
   }
-  return new KvorumError('TIMEOUT', `no answer within ${timeoutMs} ms${tail}`, { outcome, details });
+  return new KvorumError('TIMEOUT', `no response within ${timeoutMs} ms${tail}`, { outcome, details });
 }
 
 /** The message suffix for an outcome. */

@@ -242,21 +242,27 @@ class RequestRecord implements RequestBase {
 
   stamp(session: Session, sequence: number): void {
     this.expect('queued', 'stamped');
-    assert(this.isWrite && this.session === undefined, 'a request got a stamp that it cannot have');
+    assert(
+      this.isWrite && this.session === undefined,
+      'a session stamp was assigned to a request that does not take one',
+    );
     this.session = session;
     this.sequence = sequence;
   }
 
   unstamp(): void {
     this.expect('queued', 'unstamped');
-    assert(this.copiesOpen === 0, 'a write lost its stamp while a copy may take effect');
+    assert(
+      this.copiesOpen === 0,
+      'the session stamp of a write was cleared while an earlier attempt may still be applied',
+    );
     this.session = undefined;
     this.sequence = 0;
   }
 
   send(connection: RequestCarrier, requestId: number): void {
     this.expect('queued', 'sent');
-    assert(!this.isWrite || this.session !== undefined, 'a write was sent without a stamp');
+    assert(!this.isWrite || this.session !== undefined, 'a write was sent without a session stamp');
     this.state = 'sent';
     this.connection = connection;
     this.requestId = requestId;
@@ -265,8 +271,8 @@ class RequestRecord implements RequestBase {
   }
 
   left(nowMs: number): void {
-    this.expect('sent', 'said to have left');
-    assert(!this.hasLeft, 'one try of a request left twice');
+    this.expect('sent', 'marked as sent');
+    assert(!this.hasLeft, 'one attempt of a request was sent twice');
     this.hasLeft = true;
     this.sentAtMs = nowMs;
     if (this.rule.takesEffect) this.copiesOpen++;
@@ -274,7 +280,7 @@ class RequestRecord implements RequestBase {
 
   unsent(): void {
     this.expect('sent', 'returned');
-    assert(!this.hasLeft, 'a request that had left was returned as unsent');
+    assert(!this.hasLeft, 'a request that was already sent was marked as unsent');
     this.toQueued();
   }
 
@@ -300,12 +306,12 @@ class RequestRecord implements RequestBase {
   }
 
   retry(): void {
-    assert(this.state === 'sent' && this.isRejected, 'a request was tried again without a refusal');
+    assert(this.state === 'sent' && this.isRejected, 'a request was retried although it was not rejected');
     this.toQueued();
   }
 
   delay(alarms: TimerQueue, untilMs: number): void {
-    assert(this.state === 'sent' && this.isRejected, 'a request was delayed without a refusal');
+    assert(this.state === 'sent' && this.isRejected, 'a request was delayed although it was not rejected');
     this.state = 'delayed';
     this.connection = undefined;
     this.retryAlarm ??= new Alarm(alarms, () => this.owner.onRetry(this as PendingRequest));
@@ -342,7 +348,10 @@ class RequestRecord implements RequestBase {
 
   private expectInFlight(what: string): void {
     this.expect('sent', what);
-    assert(this.hasLeft && !this.isRejected, 'a request that was not on its way cannot be lost or answered');
+    assert(
+      this.hasLeft && !this.isRejected,
+      'a request that is not in flight cannot be lost or receive a response',
+    );
   }
 
   private expect(state: PendingRequest['state'], what: string): void {

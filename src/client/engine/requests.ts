@@ -250,7 +250,7 @@ const writing = {
     timeoutMs: number,
     stamp: SessionHeader | undefined,
   ): RequestFrame => {
-    const session = defined(stamp, 'the stamp of a write that is sent');
+    const session = defined(stamp, 'the session stamp of a write in flight');
     return { kind: 'write', requestId, timeoutMs, session, operation, guard };
   },
 } as const;

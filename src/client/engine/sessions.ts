@@ -99,7 +99,7 @@ export class Sessions {
     if (session === undefined) return;
     switch (how) {
       case 'judged':
-        assert(request.state === 'sent', 'a write was judged that was not sent');
+        assert(request.state === 'sent', 'a response was processed for a write that was never sent');
         session.confirmedAtMs = Math.max(session.confirmedAtMs, request.sentAtMs);
         if (session.state === 'opening') session.state = 'open';
         break;

@@ -104,11 +104,11 @@ class Stream implements StreamHandle {
 
   data({ sequence, payload }: StreamData): void {
     if (sequence !== this.nextSequence) {
-      const message = `frame ${sequence} of stream ${this.streamId} came where ${this.nextSequence} was due`;
+      const message = `frame ${sequence} of stream ${this.streamId} arrived out of order: expected frame ${this.nextSequence}`;
       throw new KvorumError('PROTOCOL', message);
     }
     if (this.creditBytes <= 0) {
-      const message = `frame ${sequence} of stream ${this.streamId} came beyond its credit`;
+      const message = `frame ${sequence} of stream ${this.streamId} exceeds the stream's flow-control credit`;
       throw new KvorumError('PROTOCOL', message);
     }
     this.nextSequence++;
@@ -171,7 +171,10 @@ export class StreamTable {
     if (stream === undefined) {
       // The frame was in flight when the stream was closed.
       if (requestId >= this.firstId && requestId <= this.lastId) return;
-      throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} of stream ${requestId}, never opened`);
+      throw new KvorumError(
+        'PROTOCOL',
+        `the node sent ${frame.kind} for stream ${requestId}, which was never opened`,
+      );
     }
     switch (frame.kind) {
       case 'streamData':

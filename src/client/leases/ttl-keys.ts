@@ -69,7 +69,10 @@ export class TtlKeys {
         const { byTtl, leases, release } = this.#shared.reserve(timed.ttlsMs, untilMs);
         try {
           if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
-          return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease of a TTL'), leftMs());
+          return await write(
+            (ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
+            leftMs(),
+          );
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
           const unusable = timed.isTransaction ? await this.#findUnusable(leases, timed, leftMs()) : leases;
@@ -168,7 +171,7 @@ function isLeaseRejection(error: unknown): boolean {
  */
 function unsentError(cause: KvorumError): KvorumError {
   const details = Object.fromEntries(Object.entries(cause.details).filter(([name]) => name !== 'operation'));
-  const message = `the write was not sent, because it got no lease for its ttlMs (${cause.message})`;
+  const message = `the write was not sent, because the lease for its ttlMs could not be granted (${cause.message})`;
   return new KvorumError(cause.code, message, { details, cause });
 }
 
@@ -177,7 +180,7 @@ function abortedError(cause: unknown): KvorumError {
 }
 
 function timedOutError(timeoutMs: number): KvorumError {
-  const message = `the write was not sent, because it got no lease for its ttlMs within ${timeoutMs} ms`;
+  const message = `the write was not sent, because the lease for its ttlMs was not granted within ${timeoutMs} ms`;
   return new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
 }
 

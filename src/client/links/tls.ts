@@ -146,7 +146,7 @@ function verifyNodeIdentity(
   const { subjectAltName = 'no host at all' } = peerCertificate;
   return certificateRejection(
     peerCertificate,
-    `it is for ${subjectAltName.slice(0, namesCharactersMax)}, and not for ${host}`,
+    `it is valid for ${subjectAltName.slice(0, namesCharactersMax)}, not for ${host}`,
   );
 }
 
@@ -169,12 +169,12 @@ function handshakeError(
 /** Describes a TLS error; `undefined` for other errors. Alerts may arrive after the handshake. */
 export function tlsFaultOf({ message }: Error): string | undefined {
   if (message.startsWith('Client network socket disconnected')) {
-    return 'closed the connection in the TLS handshake: a node without TLS, or not a kvorum node';
+    return 'closed the connection during the TLS handshake: either the node runs without TLS, or it is not a kvorum node';
   }
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
   if (reason === undefined) return undefined;
   if (/wrong version number|packet length too long/.test(reason)) {
-    return 'does not speak TLS: a node without it (ws://), or not a kvorum node';
+    return 'does not speak TLS: either the node runs without TLS (use ws://), or it is not a kvorum node';
   }
   return `${reason.includes('alert') ? 'refused the TLS handshake' : 'the TLS handshake failed'}: ${reason}`;
 }

@@ -181,7 +181,7 @@ function readRejection(
   done: (description: string) => void,
 ): void {
   if (!isNode) {
-    done(`not a kvorum node: it answered with HTTP status ${status}`);
+    done(`not a kvorum node: it responded with HTTP status ${status}`);
     return;
   }
   let bytes = Buffer.alloc(0);
@@ -207,7 +207,7 @@ function describeError(error: NodeJS.ErrnoException): string {
 function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
   const description = describeError(error);
   const isHandshake = error.code?.startsWith('HPE_') === true || /Sec-WebSocket|[Uu]pgrade/.test(description);
-  if (isHandshake) return `not a kvorum node: it does not answer as a WebSocket server (${description})`;
+  if (isHandshake) return `not a kvorum node: it did not complete a WebSocket handshake (${description})`;
   if (description !== 'socket hang up') return description;
   // A TLS server silently closes a plaintext connection.
   const other = isSecure ? 'one' : 'one that speaks TLS (wss://), or one';

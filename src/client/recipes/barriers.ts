@@ -34,7 +34,7 @@ export async function awaitParties(party: Party): Promise<void> {
   if (party.once) {
     throw new KvorumError(
       'TIMEOUT',
-      `barrier ${name}: ${there.size} of ${parties} parties are there, and waitMs is 0`,
+      `barrier ${name}: ${there.size} of ${parties} parties have arrived, and waitMs is 0`,
     );
   }
   for await (const { keyText, entry } of changesAfter(party, prefix, { revision })) {

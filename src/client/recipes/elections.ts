@@ -90,7 +90,7 @@ export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, 
   // A generator queues `return` after a pending `next`, and that `next` would wait for a new leader. Stopping
   // the scope ends the pending `next`.
   generator.return = (value) => {
-    returned.stop(new KvorumError('CLOSED', 'the loop over leaders was left'));
+    returned.stop(new KvorumError('CLOSED', 'the iteration over leaders has ended'));
     return finish(value);
   };
   return generator;

@@ -98,7 +98,7 @@ export class Locks {
       scope.endWith(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
       if (waitMs !== undefined && waitMs > 0) {
         scope.endAfter(this.#engine, waitMs, () =>
-          heldError(name, `others held it for ${waitMs} ms`, { waitMs }),
+          heldError(name, `it was not released within ${waitMs} ms`, { waitMs }),
         );
       }
       if (scope.end !== undefined) throw scope.end;
@@ -142,7 +142,9 @@ export class Locks {
     try {
       scope.endWith(lease.signal, lost);
       if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
-        throw heldError(name, 'another task with the same lease came first', { waitMs });
+        throw heldError(name, 'another caller with the same lease already holds it or waits for it', {
+          waitMs,
+        });
       }
       // With `waitMs: 0` the call must not hang during an outage. If the lock has its own lease, the grant
       // fails and ends the call. A lease from the caller may outlive the outage, so that case needs a
@@ -186,7 +188,7 @@ export class Locks {
     const { name, mode, value, waitMs } = request;
     const local = this.#local.get(name) ?? new LocalWaiters(name);
     const onBlocked = ({ token }: Contender): void => {
-      if (waitMs === 0) throw heldError(name, `it is held under token ${token}`, { waitMs, token });
+      if (waitMs === 0) throw heldError(name, `its holder has fencing token ${token}`, { waitMs, token });
       warnIfNested(name);
     };
     const awaitLock = async (position: QueuePosition): Promise<void> => {

@@ -45,6 +45,6 @@ export function checkMode(name: string, mode: Mode, other: string): void {
   if (!isSemaphore || mode === other || mode === 'candidate') return;
   const describeMode = (one: string): string =>
     one.startsWith('places') ? one.replace('places', 'places:') : one;
-  const message = `lock ${name}: it is used with ${describeMode(other)}, but was requested with ${describeMode(mode)}; all callers must use the same number of places`;
+  const message = `lock ${name}: it is used with ${describeMode(other)}, but was requested with ${describeMode(mode)}; all callers must use the same number of permits`;
   throw new KvorumError('INVALID_ARGUMENT', message);
 }

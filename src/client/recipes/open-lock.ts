@@ -91,7 +91,7 @@ export class OpenLock implements Lock {
       const message = `release of lock ${this.name}`;
       scope.endWith(signal, (cause) => releasePendingError('ABORTED', `${message} was aborted`, cause));
       scope.endAfter(this.#engine, timeoutMs, () =>
-        releasePendingError('TIMEOUT', `${message}: no answer in time`),
+        releasePendingError('TIMEOUT', `${message}: no response before the timeout`),
       );
       await scope.race(this.#release);
     } finally {

@@ -166,7 +166,7 @@ export class WaitQueue {
       this.#lease,
     );
     if (isAlone) return { token: revision, sample: { contenders: [], isComplete: true } };
-    const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
+    const { succeeded, results } = defined(outer[0]?.transaction, 'the result of joining the wait queue');
     if (!succeeded) return { earlier: results[0]?.entry };
     const { entries = [], more = false } = results[1] ?? {};
     return { token: revision, sample: { contenders: contendersOf(prefix, entries), isComplete: !more } };
@@ -222,7 +222,7 @@ export async function guardError(
   );
   if (state === undefined) return error;
   const token = state.contenders[0]?.token;
-  const now = token === undefined ? 'nobody holds it now' : `it is held under token ${token} now`;
+  const now = token === undefined ? 'it is no longer held' : `its current holder has fencing token ${token}`;
   return new KvorumError('GUARD_FAILED', `${error.message}; ${now}`, { details: { token } });
 }
 

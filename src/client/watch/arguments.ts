@@ -50,7 +50,7 @@ function checkSize(query: WatchQuery): void {
   const bytes = encodeWatchRequest({ ...query, ...furthest }).length;
   const { streamArgumentBytesMax: bytesMax } = wireLimits;
   if (bytes <= bytesMax) return;
-  const message = `the ranges of the watch take ${bytes} bytes, the limit is ${bytesMax}; use several`;
+  const message = `the ranges of the watch take ${bytes} bytes, the limit is ${bytesMax}; split them across several watches`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax } });
 }
 

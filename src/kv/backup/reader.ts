@@ -67,7 +67,10 @@ export class BackupStateReader {
   /** Reads the next part, which may be empty. `undefined` marks the end. Fails like `readState`. */
   next(done: PartRead): void {
     const { part, revision, view } = this;
-    assert(revision !== undefined && part !== 'over', 'a view is read before its state, or after its end');
+    assert(
+      revision !== undefined && part !== 'over',
+      'the backup reader was used before its header was read, or after it finished',
+    );
     const range =
       part === 'versions'
         ? historyPage(this.position, revision)

@@ -113,7 +113,7 @@ export class SnapshotReader {
    * a bad checksum: otherwise the receiver would reject the record and this node would never notice.
    */
   fill(done: Done): void {
-    assert(!this.fetching, 'two pages of a snapshot are read at once');
+    assert(!this.fetching, 'a snapshot page was requested while another read was in progress');
     this.fetching = true;
     this.view.fetchRange(this.nextRange(), (error, records) => {
       this.fetching = false;

@@ -104,8 +104,12 @@ export class SnapshotWriter {
 
   /** Accepts `V/` records in ascending order, starting directly after `position`. */
   takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
-    assert(!this.ended, 'history comes after the end of the snapshot');
-    if (this.lastOfTables !== undefined) throw unexpectedRecord(records[0]?.key ?? '', 'comes after tables');
+    assert(!this.ended, 'history records arrived after the end of the snapshot');
+    if (this.lastOfTables !== undefined)
+      throw unexpectedRecord(
+        records[0]?.key ?? '',
+        'arrived after the table records, but history must come first',
+      );
     const operations: StoreOperation[] = [];
     const content = new ContentHash();
     content.set(this.content.high, this.content.low);
@@ -130,7 +134,7 @@ export class SnapshotWriter {
 
   /** Accepts table records in ascending order. All must come from the same view. */
   takeTables(records: readonly StoreRecord[]): StoreOperation[] {
-    assert(!this.ended, 'tables come after the end of the snapshot');
+    assert(!this.ended, 'table records arrived after the end of the snapshot');
     const operations: StoreOperation[] = [];
     const sum = new ContentHash();
     let last = this.lastOfTables ?? '';
@@ -319,8 +323,7 @@ function versionAfter(
     );
   }
   const isEmpty = version.valueBytes + version.createRevision + version.version + version.leaseId === 0;
-  if (version.deleted && !isEmpty)
-    throw unexpectedRecord(storeKey, 'is a deletion with the fields of a value');
+  if (version.deleted && !isEmpty) throw unexpectedRecord(storeKey, 'is a tombstone but has value fields');
   return version;
 }
 

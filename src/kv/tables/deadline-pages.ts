@@ -167,7 +167,11 @@ export function decodePage(storeKey: ByteString, record: Uint8Array): readonly D
   for (let at = 0; deadlines.length < count; at += deadlineBytes) {
     const id = readNumber(bytes, at, storeKey);
     const isInPlace = id % pageCount === number && id > (deadlines.at(-1)?.id ?? 0);
-    if (!isInPlace) throw corrupt(storeKey, `has lease ${id} at byte ${at}, where it does not belong`);
+    if (!isInPlace)
+      throw corrupt(
+        storeKey,
+        `has lease ${id} at byte ${at}, which is out of order or belongs to another page`,
+      );
     deadlines.push({ id, deadlineMs: readNumber(bytes, at + 8, storeKey) });
   }
   return deadlines;

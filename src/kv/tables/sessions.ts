@@ -263,7 +263,7 @@ export class SessionTable implements ReplicatedTable {
     const session = decodeSession(withoutPrefix(storeKey), record);
     const slot = session.claim?.slot;
     if (slot !== undefined && this.slots.holderOf(slot) !== undefined) {
-      throw corrupt(storeKey, `has slot ${slot}, which another session has too`);
+      throw corrupt(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
     }
     this.noteStored(session, storeKey, record);
     this.add(session);
@@ -464,7 +464,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   session.closed = ((bytes[24] as number) & flags.closed) !== 0;
   let offset = storedHeaderBytes + ownerBytes(owner);
   if (((bytes[24] as number) & flags.slotted) !== 0) {
-    if (session.closed) throw corrupt(storeKey, 'is a closed session but has a slot');
+    if (session.closed) throw corrupt(storeKey, 'is a closed session but still has a session slot');
     session.claim = readSlot(bytes, offset, end, id);
     offset += storedSlotBytes;
   }
@@ -472,7 +472,8 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
     if (offset + storedOutcomeBytes > end) throw lengthMismatch(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
     const code = codesByNumber[number & ~hasPath];
-    if (code === undefined) throw corrupt(storeKey, `has an unknown outcome at byte ${offset + 2}`);
+    if (code === undefined)
+      throw corrupt(storeKey, `has an unknown write outcome code at byte ${offset + 2}`);
     const sequence = session.acknowledgedThrough + bytes.readUInt16BE(offset);
     const revision = readNumber(bytes, offset + 3, storeKey);
     const keys = bytes.readUInt32BE(offset + 11);
@@ -505,15 +506,16 @@ function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }
 /** Reads the slot from the record of session `id`, which ends at `end`. Throws CORRUPT. */
 function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotClaim {
   const storeKey = sessionKey(id);
-  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has a truncated slot at byte ${at}`);
+  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has a truncated session slot at byte ${at}`);
   const slot = record.readUInt32BE(at);
-  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has slot ${slot}, which is out of range`);
+  if (slot >= kvLimits.sessionsMax)
+    throw corrupt(storeKey, `has session slot ${slot}, which is out of range`);
   const epochPosition = record.readUInt32BE(at + 4);
   return claimOf(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
 function lengthMismatch(storeKey: ByteString, bytes: number, count: number): Error {
-  return corrupt(storeKey, `has ${bytes} bytes, which does not fit its ${count} outcomes`);
+  return corrupt(storeKey, `has ${bytes} bytes, which is the wrong size for ${count} stored write outcomes`);
 }
 
 export const sessionRecord: RecordKind<Session> = {

@@ -25,7 +25,7 @@ export class Slots<Holder> {
     const group = this.full.findIndex((bits) => bits !== allBits);
     const word = group * wordBits + lowestClearBit(this.full[group] as number);
     const slot = word * wordBits + lowestClearBit(this.taken[word] as number);
-    assert(slot < kvLimits.sessionsMax, 'a session is opened although no slot is free');
+    assert(slot < kvLimits.sessionsMax, 'cannot open a session: all session slots are in use');
     return slot;
   }
 

@@ -28,7 +28,7 @@ export function checkCommandLevel(
   if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
     return new KvorumError(
       'UNAVAILABLE',
-      `session slots need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
+      `short session IDs (session slots) need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
     );
   }
   const part = newestFeatureOf(command, commandLevels);

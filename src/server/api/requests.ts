@@ -344,7 +344,11 @@ export class Requests {
           'the session is unknown or has expired; this attempt of the write was not executed',
         );
       case 'STALE':
-        return errorResponse(requestId, code, 'the client has already acknowledged this write');
+        return errorResponse(
+          requestId,
+          code,
+          'this write is a duplicate: the client has already confirmed that it received the response',
+        );
       case 'UNSUPPORTED':
         return errorResponse(requestId, code, unsupported(newestFeatureOf(command)).message);
       default:
@@ -359,7 +363,7 @@ function checkNoDuplicateWrites(operation: ClientOperation): void {
   const key = findDuplicateWrite(operation);
   if (key === undefined) return;
   const name = JSON.stringify(key.slice(0, 100));
-  const message = `the transaction puts the key ${name} and writes it a second time; write each key once`;
+  const message = `the transaction writes the key ${name} more than once; write each key once`;
   throw new KvorumError('INVALID_ARGUMENT', message);
 }
 

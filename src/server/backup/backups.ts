@@ -212,6 +212,10 @@ class OpenBackup implements StreamSource {
       this.context.fail(error);
       return;
     }
-    this.fail(KvorumError.is(error) ? error : new KvorumError('DISK', error?.message ?? 'nothing was read'));
+    this.fail(
+      KvorumError.is(error)
+        ? error
+        : new KvorumError('DISK', error?.message ?? 'the reader stopped consuming the backup'),
+    );
   }
 }

@@ -73,7 +73,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>): Promise<void> {
       if (kind !== 'header' || packing !== 'plain') continue;
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackup(offset, header);
-      checkKnownLevel(header.formatLevel, thisSoftware, 'the backup is of');
+      checkKnownLevel(header.formatLevel, thisSoftware, 'the backup has');
     }
   }
   frames.end();

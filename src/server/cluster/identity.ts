@@ -61,7 +61,7 @@ export function checkPeer(
   if (bootstrap.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {
     return reject(
       'IDENTITY',
-      `node ${hello.nodeId} is not a member yet according to node ${own.nodeId}: the node that restored the backup will add it`,
+      `node ${hello.nodeId} is not yet in the membership of node ${own.nodeId}: wait for the node that restored the backup to add it`,
     );
   }
   // Unauthenticated peers can trigger these rejections, so the messages reveal no cluster id or instance id.
@@ -190,5 +190,5 @@ export function removedError(nodeId: NodeId): KvorumError {
 const howToJoin = 'add it by starting it with --join and a token from `kvorum member token`';
 
 function otherDataMessage(nodeId: NodeId): string {
-  return `node ${nodeId} was a member with other data (a different data directory): restore that directory, or replace the member (kvorum start --join, with --replace)`;
+  return `node ${nodeId} is a member, but was started with a different data directory: restore that directory, or replace the member (kvorum start --join, with --replace)`;
 }

@@ -128,7 +128,7 @@ function markedCorruption(
 function divergedError({ name, message }: DivergedHistory): KvorumError {
   return new KvorumError(
     'DIVERGED',
-    `this node cannot start because its log has diverged: ${message}; then remove its directory ${name} to copy the other members' data, or remove the file ${corruptionMarkerPath} to keep its own data once the other members have it again`,
+    `this node cannot start because its log has diverged: ${message}. To adopt the other members' data, remove the directory ${name}. To keep this node's data, first restore it on the other members, then remove the file ${corruptionMarkerPath}`,
     {
       details: { diverged: 'history' satisfies Diverged },
     },

@@ -390,7 +390,7 @@ export class Lifecycle {
         this.run(own, bootstrap, { current, opened, log });
         // All handshakes presented this node as empty. Repeating them also announces the cluster to the
         // peers.
-        this.options.peers.reconnectAll('the cluster is formed');
+        this.options.peers.reconnectAll('the cluster was bootstrapped');
         return;
       }
       default:
@@ -436,7 +436,7 @@ export class Lifecycle {
           }
           this.replaceStorage(own, bootstrap, storage, () => undefined);
           // The earlier handshakes carried no term.
-          this.options.peers.reconnectAll('the damaged disk is replaced');
+          this.options.peers.reconnectAll('the corrupt data is being replaced');
         },
       );
     };
@@ -444,7 +444,7 @@ export class Lifecycle {
     const wait = new RecoveryWait({
       ...{ nodeId, view, damage: corruption, hasStore, report, timers, rebuild },
       repeatHandshakes: () =>
-        this.options.peers.closeInbound('this node waits to hear who the members are now'),
+        this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
     this.currentState = { kind: 'recovering', own, formation: bootstrap, current, opened, wait };
   }
@@ -524,7 +524,7 @@ export class Lifecycle {
     running.current = current;
     this.env.report({ kind: 'votesAgain' });
     // New handshakes let the leader count this voter again in membership changes.
-    this.options.peers.reconnectAll('this node votes again');
+    this.options.peers.reconnectAll('this node has recovered and resumes voting');
   }
 
   // ---- replacing the store and the log
@@ -540,7 +540,7 @@ export class Lifecycle {
         this.runningState().isInstalling = true;
       },
       endReplica: (done) => {
-        clients.closeAll('the node installs a snapshot');
+        clients.closeAll('the node is installing a snapshot');
         this.close((error) => {
           // Writes that failed on a full disk were never acknowledged, so nothing is lost.
           const isLost = error !== undefined && !KvorumError.is(error, 'NO_SPACE');

@@ -126,7 +126,7 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
   if (usedTokens.length >= fieldLimits.usedTokensMax) {
     throw new KvorumError(
       'OVERLOADED',
-      `${usedTokens.length} tokens were used recently, the most that the cluster can track: try again a day after the oldest has expired`,
+      `${usedTokens.length} join tokens were used recently, which is the limit: retry one day after the oldest of them has expired`,
     );
   }
   // A retry: the response was lost, or the node stopped before receiving it.
@@ -330,7 +330,7 @@ function withReachableMajority(
     down.length === 0 ? 'add a third voter first' : `bring back or replace ${down.join(', ')} first`;
   throw new KvorumError(
     'CONFLICT',
-    `node ${displaced.join(', ')} would lose its current address, and without it no majority would be left (${left.length} of ${voters.length} voters): ${advice}`,
+    `node ${displaced.join(', ')} would lose its current address, and the remaining voters are not a majority (${left.length} of ${voters.length} voters): ${advice}`,
   );
 }
 

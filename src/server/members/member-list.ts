@@ -36,5 +36,5 @@ function warningOf(
   if (!promoter.hasCaughtUp(nodeId)) return 'catching up';
   return replaces !== undefined && context.raft.configuration.voters.includes(replaces)
     ? `has caught up; about to replace ${replaces}`
-    : 'has caught up; waiting for a second new member to keep the number of voters odd';
+    : 'has caught up; will be promoted together with a second new member, to keep the number of voters odd';
 }

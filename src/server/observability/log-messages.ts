@@ -103,7 +103,7 @@ const logMessages = {
     text: ({ daysLeft, authority }) => {
       if (authority !== undefined) {
         const when = daysLeft < 0 ? 'has expired' : `expires in ${daysLeft} days`;
-        return `the CA certificate ${authority} ${when}, and with it every certificate below it: renew or replace the CA`;
+        return `the CA certificate ${authority} ${when}, which invalidates every certificate that it signed: renew or replace the CA`;
       }
       return daysLeft < 0
         ? 'the certificate of this node has expired, so new connections fail: run kvorum cert renew'
@@ -331,7 +331,7 @@ const logMessages = {
   termRefused: {
     level: 'error',
     text: ({ peer, term, known }) =>
-      `node ${peer} sent term ${term}, far above ${known}: ignoring it unless a handshake confirms it; if this repeats, check that node's memory and network`,
+      `node ${peer} sent term ${term}, far above the highest known term ${known}: ignoring the message until a new handshake confirms the term; if this repeats, check that node's memory and network`,
     fields: ({ peer, term, known }) => ({ peer, term, known }),
     source: ofPeer,
   },
@@ -363,7 +363,8 @@ const logMessages = {
   watchFellBehind: { level: 'debug', text: () => 'a watch fell behind and will catch up from history' },
   historyTold: {
     level: 'debug',
-    text: ({ watches, caughtUp }) => `sent history to ${watches} watches; ${caughtUp} have caught up`,
+    text: ({ watches, caughtUp }) =>
+      `sent past events to ${watches} lagging watches; ${caughtUp} of them have caught up`,
   },
   buffersFull: {
     level: 'warn',

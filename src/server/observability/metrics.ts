@@ -166,7 +166,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
-    help: 'Further voters that may fail before the cluster stops serving. Alert on the minimum.',
+    help: 'Number of additional voters that can fail without losing the quorum. Alert on the minimum.',
     unit: '1',
     from: 'server/observability',
     read: ({ node }) => node.health?.failuresTolerated ?? 0,
@@ -432,7 +432,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_histories_differ_total: {
     type: 'counter',
-    help: 'Times this node found that an entry committed on a member is missing from the log of its leader.',
+    help: 'Detected log divergences: a member had a committed entry that the leader lacks.',
     unit: '1',
     from: 'raft',
     read: ({ node }) => node.events.of('historiesDiffer'),

@@ -311,7 +311,7 @@ export class Peers {
         const own = this.options.own();
         const { handshake } = outbound;
         if (outbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
-          throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected proof`);
+          throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected authentication proof`);
         }
         checkProof(own, 'acceptor', handshake, frame);
         const peer = authenticatedPeer(handshake.acceptor, frame);
@@ -332,7 +332,7 @@ export class Peers {
       case 'formation':
         throw new KvorumError(
           'PROTOCOL',
-          `node ${outbound.peer} sent a bootstrap record on a link that it did not open`,
+          `node ${outbound.peer} sent a bootstrap record on an outbound link; it is allowed only on inbound links`,
         );
       default:
         assertNever(frame);
@@ -374,7 +374,7 @@ export class Peers {
         const own = this.options.own();
         const { handshake } = inbound;
         if (inbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
-          throw new KvorumError('PROTOCOL', 'the peer sent an unexpected proof');
+          throw new KvorumError('PROTOCOL', 'the peer sent an unexpected authentication proof');
         }
         checkProof(own, 'dialer', handshake, frame);
         this.admit(inbound, own, authenticatedPeer(handshake.dialer, frame), handshake);
@@ -394,7 +394,10 @@ export class Peers {
         return;
       }
       case 'refusal':
-        throw new KvorumError('PROTOCOL', 'the peer sent a rejection on a link that it opened');
+        throw new KvorumError(
+          'PROTOCOL',
+          'the peer sent a handshake rejection, which only the accepting side may send',
+        );
       default:
         assertNever(frame);
     }
@@ -481,7 +484,10 @@ export class Peers {
     this.options.timers.set(unreachableMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
       if (this.isUp(peer)) return this.expectReachable(inbound, peer);
-      this.close(inbound.link, 'repeat the handshake: this node cannot reach the dialer at its address');
+      this.close(
+        inbound.link,
+        'this node cannot reach the connecting peer at its recorded address: repeat the handshake',
+      );
       this.options.unreachable(peer);
     });
   }

@@ -30,6 +30,6 @@ export function checkPayloads(message: AppendEntries, software: Software): void 
  */
 export function checkLogLevels(entries: readonly LogEntry[], software: Software): void {
   for (const { kind, payload } of entries) {
-    if (kind === 'command') checkKnownLevel(payload[0] ?? 0, software, 'the entry is of');
+    if (kind === 'command') checkKnownLevel(payload[0] ?? 0, software, 'the entry has');
   }
 }

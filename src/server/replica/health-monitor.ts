@@ -101,7 +101,7 @@ export class HealthMonitor {
       if (!isUp) description.push(`${peer} is not connected`);
       else if (response !== undefined) description.push(`${peer} ${voteDescriptions[response]}`);
     }
-    return description.length === 0 ? 'an election is due' : description.join(', ');
+    return description.length === 0 ? 'an election is about to start' : description.join(', ');
   }
 
   /** Runs all checks. Call it periodically. */

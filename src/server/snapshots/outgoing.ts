@@ -166,7 +166,7 @@ export class OutgoingSnapshot {
     const isEnd = this.part === 'end' && this.ready === undefined && sequence === this.sent;
     if (sequence !== this.acknowledged + 1 || sequence > this.sent || isEnd !== (state === 'staged')) {
       throw this.protocolError(
-        `state ${state} for chunk ${sequence} (${this.sent} sent, ${this.acknowledged} acknowledged)`,
+        `unexpected state ${state} for chunk ${sequence} (${this.sent} sent, ${this.acknowledged} acknowledged)`,
       );
     }
     this.acknowledged = sequence;

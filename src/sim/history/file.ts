@@ -204,14 +204,21 @@ class LineReader {
     const out = this.outcome(this.object(fields['out'], 'out'), op);
     const keyCount = keys.keys?.length ?? 1;
     if (op === 'delete' && (out.n ?? 0) > keyCount) {
-      this.fail('out.n', `is ${out.n}, more than the ${keyCount} of k: it counts the keys deleted`);
+      this.fail(
+        'out.n',
+        `is ${out.n}, but the number of deleted keys cannot exceed the ${keyCount} keys in field k`,
+      );
     }
     const call = this.integer(fields['call'], 'call');
     const ret = fields['ret'] === null ? null : this.integer(fields['ret'], 'ret');
     if (ret === null && out.st !== 'unknown') {
-      this.fail('ret', `is null, but out.st is ${quote(out.st)}: only an unknown outcome has no return`);
+      this.fail(
+        'ret',
+        `is null, but out.st is ${quote(out.st)}: only an operation with an unknown outcome may lack a return time`,
+      );
     }
-    if (ret !== null && ret < call) this.fail('ret', `is ${ret}, before call at ${call}`);
+    if (ret !== null && ret < call)
+      this.fail('ret', `is ${ret}, which is earlier than the call time ${call}`);
     return {
       c,
       op,
@@ -259,7 +266,7 @@ class LineReader {
     const { op: kind, k: key, v } = this.object(value, field);
     const op = this.oneOf(kind, `${field}.op`, stepKinds);
     const k = this.string(key, `${field}.k`);
-    if (!keys.includes(k)) this.fail(`${field}.k`, `is ${quote(k)}, which is not in k`);
+    if (!keys.includes(k)) this.fail(`${field}.k`, `is ${quote(k)}, which is not listed in field k`);
     switch (op) {
       case 'append':
       case 'add':
@@ -344,7 +351,7 @@ class LineReader {
   /** Treats null as absent, because many programs write null for unset fields. */
   private absent(value: unknown, field: string, owner: string): void {
     if (value === undefined || value === null) return;
-    this.fail(field, `is ${describe(value)}, but a ${owner} has none`);
+    this.fail(field, `is ${describe(value)}, but this field is not allowed for a ${owner}`);
   }
 }
 

@@ -114,7 +114,7 @@ export function describeOperation({ client, call, result }: OperationRecord): st
   }
   const condition = 'condition' in call && call.condition !== undefined ? ` if ${call.condition}` : '';
   const what = call.kind === 'range' ? `range from ${call.start}` : `${call.kind} ${call.key}`;
-  const twin = call.kind === 'put' && call.twin !== undefined ? ' and its twin' : '';
+  const twin = call.kind === 'put' && call.twin !== undefined ? ' and its paired key' : '';
   const value = call.kind === 'put' ? `${twin} = ${call.value}` : '';
   return `${client}: ${what}${value}${condition} -> ${describeResult(result)}`;
 }

@@ -12,7 +12,7 @@ import type { Plan, PlannedOperation } from './plan.js';
 export function checkReferences(plan: Plan): void {
   const { clients, watchers = [], leaseholders = [], operations, faults, core } = plan;
   const machines = [...plan.machines, ...(plan.spares ?? [])];
-  if (plan.machines.length === 0) reject('machines', 'is empty, a cluster has at least one node');
+  if (plan.machines.length === 0) reject('machines', 'is empty, but a cluster needs at least one node');
   const hosts = [...machines, ...clients].map(({ name }) => name);
   for (const [i, name] of hosts.entries()) {
     const where = i < machines.length ? `machines[${i}]` : `clients[${i - machines.length}]`;
@@ -37,7 +37,10 @@ export function checkReferences(plan: Plan): void {
     const where = `faults[${i}]`;
     const endMs = endOf(fault);
     if (endMs !== undefined && endMs < fault.atMs) {
-      reject(`${where}.${ruleOf(fault).end}`, `is ${endMs}, before its atMs ${fault.atMs}`);
+      reject(
+        `${where}.${ruleOf(fault).end}`,
+        `is ${endMs}, which is earlier than the fault's start time (atMs ${fault.atMs})`,
+      );
     }
     if ('node' in fault) {
       checkIndex(fault.node, machines.length, leaderPlaceholder.position, `${where}.node`);
@@ -64,14 +67,15 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
     );
   }
   if (kind === 'transaction' && !steps.some((step) => step.key === key)) {
-    reject(`${where}.key`, `is ${JSON.stringify(key)}, which none of its steps uses`);
+    reject(`${where}.key`, `is ${JSON.stringify(key)}, but no step of the transaction uses that key`);
   }
   for (const [i, { op, key: ofStep }] of steps.entries()) {
     const again = steps.findIndex((step) => step.key === ofStep);
     const isSet = op === 'add' || op === 'set';
     // Each member of a set is a key of its own.
     if (again < i && !isSet) reject(`${where}.steps[${i}].key`, 'repeats the key of an earlier step');
-    if (isSet && readsFirst === true) reject(`${where}.readsFirst`, 'is true, but a step uses a set');
+    if (isSet && readsFirst === true)
+      reject(`${where}.readsFirst`, 'is true, which is not allowed when a step operates on a set');
   }
 }
 
@@ -79,10 +83,13 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
 function checkCore({ nodes, others }: CorePlan, machines: number): void {
   const positions = [...nodes, ...others.map(({ node }) => node)].sort((a, b) => a - b);
   if (positions.length !== machines || positions.some((position, i) => position !== i)) {
-    reject('core', `must name each of the positions 0 to ${machines - 1} once, in nodes or in others`);
+    reject(
+      'core',
+      `must list each machine index from 0 to ${machines - 1} exactly once, in either "nodes" or "others"`,
+    );
   }
   if (2 * nodes.length <= machines) {
-    reject('core.nodes', `are ${nodes.length} of ${machines} machines, it must be a majority`);
+    reject('core.nodes', `lists ${nodes.length} of ${machines} machines, but must list a majority`);
   }
 }
 
@@ -97,7 +104,7 @@ function checkOrder(timed: readonly { readonly atMs: number }[], where: string):
 
 function checkIndex(position: number, length: number, min: number, where: string): void {
   if (position >= min && position < length) return;
-  reject(where, `is ${position}, the positions are ${min} to ${length - 1}`);
+  reject(where, `is ${position}, but must be an index from ${min} to ${length - 1}`);
 }
 
 function checkRoutes(ways: readonly Route[], known: ReadonlySet<string>, where: string): void {

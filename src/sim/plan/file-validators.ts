@@ -34,7 +34,7 @@ export function objectOf<T extends object>(shape: FieldChecks<T>): Check {
     }
     const unknown = Object.keys(fields).find((field) => !checks.has(field));
     if (unknown !== undefined) {
-      reject(path(where, unknown), `is not known; the fields are ${[...checks.keys()].join(', ')}`);
+      reject(path(where, unknown), `is not a known field; the fields are ${[...checks.keys()].join(', ')}`);
     }
   };
 }
@@ -101,7 +101,7 @@ export const time: Check = (value, where) => within(value, where, 0, 1e15);
 
 export const positive: Check = (value, where) => {
   within(value, where, 0, 1e15);
-  if (value === 0) reject(where, 'is 0, it must be positive');
+  if (value === 0) reject(where, 'is 0, but must be positive');
 };
 
 /** 0 to 1. */
@@ -132,7 +132,7 @@ export const ways: Check = list((value, where) => {
 function within(value: unknown, where: string, min: number, max: number): void {
   if (typeof value !== 'number' || !Number.isFinite(value))
     reject(where, `is ${formatValue(value)}, not a number`);
-  if (value < min || value > max) reject(where, `is ${value}, it must be from ${min} to ${max}`);
+  if (value < min || value > max) reject(where, `is ${value}, but must be from ${min} to ${max}`);
 }
 
 const shownLengthMax = 60;

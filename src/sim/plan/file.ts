@@ -295,5 +295,5 @@ function checkFault(value: unknown, where: string): void {
 }
 
 function invalid(problem: string): KvorumError {
-  return new KvorumError('INVALID_ARGUMENT', `this is not a plan: ${problem}`);
+  return new KvorumError('INVALID_ARGUMENT', `invalid simulation plan: ${problem}`);
 }

@@ -63,9 +63,9 @@ export class ConvergenceChecker {
   finish(): void {
     const { violations, clients, machines } = this.options;
     if (this.convergedAtUs === undefined) {
-      const reason = this.whyNotConverged() ?? 'requests made after healing did not complete';
+      const reason = this.whyNotConverged() ?? 'requests made after all faults were healed did not complete';
       const id = clients.some(({ isIdle }) => !isIdle) ? 'availability' : 'convergence';
-      violations.add(id, 'cluster', `no convergence within the healed phase: ${reason}`);
+      violations.add(id, 'cluster', `the nodes did not converge after all faults were healed: ${reason}`);
       return;
     }
     const term = this.term();
@@ -75,7 +75,7 @@ export class ConvergenceChecker {
     }
     for (const { name, isWiped, isGone, isStoppedByDisk } of machines) {
       if (isWiped && !isGone && !isStoppedByDisk)
-        violations.add('identity', name, 'did not stop, though its disk was wiped');
+        violations.add('identity', name, 'kept running although its disk was wiped');
     }
   }
 
@@ -162,9 +162,10 @@ export class ConvergenceChecker {
         `${raft.currentTerm}/${raft.lastIndex}/${raft.commitIndex}/` +
         `${state.appliedIndex}/${state.stateHash}`;
       if (log !== expected) {
-        return `${name} has term/last/committed/applied/state ${log}, the leader ${leader.name} ${expected}`;
+        return `${name} has term/lastIndex/commitIndex/appliedIndex/stateHash ${log}, but the leader ${leader.name} has ${expected}`;
       }
-      if (state.durableAppliedIndex !== state.appliedIndex) return `${name} has not written its state`;
+      if (state.durableAppliedIndex !== state.appliedIndex)
+        return `${name} has not flushed its state to the store`;
       if (state.contentHash !== firstState?.contentHash)
         return `${name} has different contents from the leader`;
     }

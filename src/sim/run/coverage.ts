@@ -30,18 +30,27 @@ interface CoveragePointSpec {
 const coverageGroups = {
   elections: {
     elections: { words: 'terms that had a leader' },
-    'vote refused by log': { floor: common, words: 'a candidate lacked entries that the voter had' },
+    'vote refused by log': {
+      floor: common,
+      words: "a vote was rejected because the candidate's log was behind",
+    },
     'pre-vote refused, leader alive': {
       floor: frequent,
       words: 'a node that still heard the leader rejected a pre-vote',
     },
     'election lost': { floor: common, words: 'a candidate was rejected and became a follower' },
     'leader steps down by itself': { floor: frequent, words: 'the leader lost contact with a majority' },
-    'leadership handed over': { floor: common, words: 'a stopping or full leader transferred leadership' },
+    'leadership handed over': {
+      floor: common,
+      words: 'a leader transferred leadership because it was stopping or its disk was full',
+    },
   },
   replication: {
-    committed: { words: 'entries that a majority had on disk' },
-    truncations: { floor: frequent, words: "a follower's log lost entries that the new leader never had" },
+    committed: { words: 'entries committed (durable on a majority)' },
+    truncations: {
+      floor: frequent,
+      words: "a follower truncated uncommitted entries that conflicted with the new leader's log",
+    },
     'append refused by log': {
       floor: frequent,
       words: "a follower's log was too short or conflicted with the leader's",
@@ -52,7 +61,7 @@ const coverageGroups = {
     },
     'read waits for a commit in its own term': {
       floor: frequent,
-      words: 'a new leader did not know yet what is committed',
+      words: 'a read waited until a new leader had committed an entry of its own term',
     },
     // A seventh of the runs enable leader leases.
     'read by a lease': { floor: common, words: 'a leader served a read without a heartbeat round' },
@@ -104,33 +113,42 @@ const coverageGroups = {
     'snapshot installed': { floor: frequent, words: "a snapshot replaced a member's log and store" },
     'snapshot over an uncommitted tail': {
       floor: frequent,
-      words: 'the log that it replaced ended with entries that were not committed',
+      words: 'a snapshot replaced a log that ended with uncommitted entries',
     },
     // The entries must arrive while the snapshot is in transit.
-    'snapshot not needed': { floor: rare, words: 'log replication overtook the snapshot' },
+    'snapshot not needed': {
+      floor: rare,
+      words: 'a follower caught up from the log before its snapshot was installed',
+    },
   },
   processes: {
     starts: { words: 'node starts, including restarts' },
-    kill: { words: 'a process was killed between two events; its writes survived' },
-    power: { words: 'a machine lost power between two events, risking unsynced data' },
+    kill: { words: 'a process was killed; its unsynced writes survived in the page cache' },
+    power: { words: 'a machine lost power; unsynced writes may be lost' },
     'kill midway': { words: 'a process ended just before a write, a sync or a message' },
     'power midway': { floor: frequent, words: 'power failed just before a write, a sync or a message' },
-    'crash during start': { floor: frequent, words: 'a node had not finished recovery' },
-    'crash during install': { floor: rare, words: 'a snapshot was being installed' },
-    'crash during recovery': { floor: common, words: 'a corrupt node was being rebuilt' },
-    'crash during delivery': { words: 'its snapshot had just arrived at another node' },
+    'crash during start': { floor: frequent, words: 'a node crashed before it had finished starting' },
+    'crash during install': { floor: rare, words: 'a node crashed while it was installing a snapshot' },
+    'crash during recovery': {
+      floor: common,
+      words: 'a node crashed while its corrupt data was being replaced',
+    },
+    'crash during delivery': { words: 'a node crashed just after another node had received its snapshot' },
     'stopped in order': { words: 'a node shut down gracefully' },
     'stopped by an error': { words: 'a node exited unexpectedly, which fails the seed' },
   },
   clients: {
     operations: { words: 'calls of all clients' },
-    failedOperations: { words: 'calls that failed; the last rows list them by error' },
+    failedOperations: { words: 'client calls that failed; the last rows group them by error code' },
     'write with unknown outcome': {
       floor: frequent,
       words: 'the client cannot know whether the write was applied',
     },
     'transaction done': { floor: frequent, words: 'a transaction on lists, sets or counters completed' },
-    'transaction overtaken': { floor: common, words: 'a key that it had read changed before it could write' },
+    'transaction overtaken': {
+      floor: common,
+      words: 'a transaction conflicted because a key that it had read was modified',
+    },
     // Sessions last a minute, so only five-minute runs outlive one.
     'client silent beyond its session': {
       floor: rare,
@@ -145,7 +163,7 @@ const coverageGroups = {
     'watch caught up': { floor: common, words: 'a watcher replayed history and became synced' },
     'watch resynced': {
       floor: common,
-      words: 'its revision was compacted, so it received the current state',
+      words: "a watcher's revision was compacted, so it received the current state",
     },
     'watch moved': { floor: common, words: 'a watch resumed on another node' },
     'watch went on in another process': {
@@ -158,7 +176,7 @@ const coverageGroups = {
   // A fifth of the runs have a lease-based lock.
   leases: {
     'lock taken': { floor: common, words: 'a client acquired a lease-based lock' },
-    'lease lost': { floor: common, words: 'a holder failed to renew its lease, and noticed' },
+    'lease lost': { floor: common, words: 'a lock holder detected that it could not renew its lease' },
     'guard failed': { floor: common, words: 'a fenced write was rejected because its lock was lost' },
     'late write without a guard': {
       floor: common,
@@ -167,7 +185,10 @@ const coverageGroups = {
   },
   // Four percent of the larger clusters run mixed versions.
   versions: {
-    'stopped by a newer format': { floor: common, words: 'old software met data that it cannot read' },
+    'stopped by a newer format': {
+      floor: common,
+      words: 'an older version refused to open data of a newer format level',
+    },
     'format level raised': {
       floor: common,
       words: 'the cluster upgraded to a format that all members support',
@@ -181,13 +202,18 @@ const coverageGroups = {
   members: {
     'members changed': { floor: common, words: 'a configuration entry changed the membership' },
     'node joined': { floor: common, words: 'a node joined an existing cluster' },
-    'join refused': { floor: common, words: 'the token, name or address was already in use' },
-    'join tried again': { words: 'there was no leader, or another change was in progress' },
+    'join refused': {
+      floor: common,
+      words: 'a join was rejected because its token, name or address was already in use',
+    },
+    'join tried again': {
+      words: 'a join was retried because there was no leader, or another change was in progress',
+    },
     'stopped as removed': { floor: common, words: 'a node learned that it had been removed' },
     'removed while it led': { floor: common, words: 'a leader committed its own removal and stepped down' },
     'member change refused': {
       floor: common,
-      words: 'the change would have left the cluster unable to continue',
+      words: 'a membership change was rejected because the cluster would have lost its quorum',
     },
   },
   // Four percent of the runs have an attacker.
@@ -205,7 +231,10 @@ const coverageGroups = {
     },
   },
   'permanent faults': {
-    'core without a node': { floor: frequent, words: 'the majority had to converge without a faulty node' },
+    'core without a node': {
+      floor: frequent,
+      words: 'a majority had to converge while another node stayed faulty',
+    },
     'node heard and deaf for ever': {
       floor: common,
       words: 'a node could send to its peers but not receive',

@@ -329,7 +329,9 @@ export class FaultDriver {
       if (state === undefined) machine.heal();
       else this.applyPermanentFault(machine, state);
     }
-    this.world.log(others.length === 0 ? 'all nodes are healed' : 'the core nodes are healed');
+    this.world.log(
+      others.length === 0 ? 'all nodes are healed' : 'the faults on a majority of the nodes are healed',
+    );
   }
 
   /** Applies the permanent fault of a node outside the core. */

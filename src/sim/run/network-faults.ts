@@ -93,7 +93,7 @@ export class NetworkFaults {
     };
     toggle();
     if (untilMs === Infinity) return;
-    this.endAt(untilMs, `no longer flaps: ${textOf(ways)}`, () => {
+    this.endAt(untilMs, `links stop flapping: ${textOf(ways)}`, () => {
       isOver = true;
       if (isShut) network.unblock(ways);
     });

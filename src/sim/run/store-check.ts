@@ -41,7 +41,11 @@ export function checkStores(
     // A node outside the core may lag, but must never diverge.
     const lagging = factsOf(withRemoved(recordsOf(machine), removed));
     if (JSON.stringify(lagging) === JSON.stringify(first.slice(0, lagging.length))) continue;
-    violations.add('stateMachineSafety', machine.name, 'its history is not a prefix of the core history');
+    violations.add(
+      'stateMachineSafety',
+      machine.name,
+      "the node's history is not a prefix of the healthy majority's history",
+    );
   }
   return first;
 }

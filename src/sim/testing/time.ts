@@ -194,5 +194,5 @@ export class OpenCalls {
 
 /** The error for any use of a closed cluster. */
 export function disposedError(): KvorumError {
-  return new KvorumError('CLOSED', 'the test cluster was disposed; make another one with testCluster()');
+  return new KvorumError('CLOSED', 'the test cluster was disposed; create a new one with testCluster()');
 }

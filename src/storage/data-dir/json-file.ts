@@ -30,7 +30,7 @@ export function readJsonFile(
   if (checksum !== checksumOf(contents)) throw corruptFile(path, 'its checksum does not match');
   if (typeof found !== 'number' || found < 1) throw corruptFile(path, 'it has no formatVersion');
   if (found > formatVersion) {
-    const message = `${path} has format ${found}, this version knows ${formatVersion}: use a newer kvorum`;
+    const message = `${path} has format ${found}, but this version supports only ${formatVersion}: use a newer kvorum`;
     throw new KvorumError('CORRUPT', message, { details: { path, found, known: formatVersion } });
   }
   if (found < formatVersion) {

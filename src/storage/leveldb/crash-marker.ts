@@ -22,7 +22,7 @@ export function beginOpening(directory: string): void {
     const store = basename(directory);
     throw new KvorumError(
       'CORRUPT',
-      `the last ${crashes} processes died while opening the store ${store} in ${dirname(directory)}, so it is treated as damaged; if they were killed, start the node again`,
+      `the node crashed ${crashes} times in a row while opening the store ${store} in ${dirname(directory)}, so the store is treated as damaged; if the node was killed on purpose, start it again`,
       { details: { path: directory, store } },
     );
   }

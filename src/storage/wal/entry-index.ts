@@ -61,8 +61,10 @@ export class WalIndex {
   }
 
   checkEntry(index: LogIndex, term: Term): string | undefined {
-    if (index !== this.lastIndex + 1) return `entry ${index} follows entry ${this.lastIndex}`;
-    if (term < this.lastTerm) return `entry ${index} of term ${term} follows one of term ${this.lastTerm}`;
+    if (index !== this.lastIndex + 1)
+      return `entry ${index} is not contiguous with the last entry, ${this.lastIndex}`;
+    if (term < this.lastTerm)
+      return `entry ${index} of term ${term} follows an entry of the higher term ${this.lastTerm}`;
     return undefined;
   }
 
@@ -82,10 +84,11 @@ export class WalIndex {
 
   checkTruncateSuffix(index: LogIndex, commitIndex: LogIndex): string | undefined {
     if (index <= commitIndex)
-      return `entry ${index} is removed, but entries up to ${commitIndex} are committed`;
+      return `cannot truncate from entry ${index}: entries up to ${commitIndex} are committed`;
     if (index <= this.baseIndex)
-      return `entry ${index} is removed, but the log begins after ${this.baseIndex}`;
-    if (index > this.lastIndex + 1) return `entry ${index} is removed, but the last one is ${this.lastIndex}`;
+      return `cannot truncate from entry ${index}: the log begins after ${this.baseIndex}`;
+    if (index > this.lastIndex + 1)
+      return `cannot truncate from entry ${index}: the last entry is ${this.lastIndex}`;
     return undefined;
   }
 
@@ -102,11 +105,12 @@ export class WalIndex {
   }
 
   checkBase(index: LogIndex, term: Term): string | undefined {
-    if (index < this.baseIndex) return `the log's base goes back from ${this.baseIndex} to ${index}`;
-    if (index > this.lastIndex) return `the log's base ${index} is above its last entry ${this.lastIndex}`;
+    if (index < this.baseIndex) return `the log's base index decreases from ${this.baseIndex} to ${index}`;
+    if (index > this.lastIndex)
+      return `the log's base index ${index} is above its last entry ${this.lastIndex}`;
     const known = this.termAt(index);
     if (known !== undefined && known !== term)
-      return `the base ${index} has term ${term}, but that entry has term ${known}`;
+      return `the log's base index ${index} is recorded with term ${term}, but that entry has term ${known}`;
     return undefined;
   }
 

@@ -106,7 +106,7 @@ export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
   if (given.length < segmentHeaderBytes)
     return `the file ends after ${given.length} bytes, inside its header`;
   const bytes = Buffer.from(given.subarray(0, segmentHeaderBytes));
-  if (!bytes.subarray(0, 8).equals(magic)) return 'it does not begin like a kvorum log segment';
+  if (!bytes.subarray(0, 8).equals(magic)) return 'it does not start with a kvorum log segment header';
   const version = bytes.readUInt32LE(8);
   if (!hasHeaderChecksum(bytes)) return 'the checksum of its header is wrong';
   if (version > walFormatVersion) {

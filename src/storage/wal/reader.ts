@@ -82,7 +82,7 @@ class EntryWalk {
       if (at + bytes > this.window.length) return this.need(segment, bytes);
       const frame = decodeFrame(this.window, at, segment.seed);
       if (frame === undefined)
-        throw corruptLog(segment.path, this.offset, `the frame before entry ${wanted} is bad`);
+        throw corruptLog(segment.path, this.offset, `the frame before entry ${wanted} is corrupt`);
       if (frame.kind === frameKinds.entry) this.collect(frame, wanted, segment);
       this.offset += frame.bytes;
     }
@@ -120,7 +120,7 @@ class EntryWalk {
     if (frame.index < wanted) return;
     const entry = entryOf(frame);
     if (frame.index !== wanted || entry === undefined || entry.term !== this.index.termAt(wanted)) {
-      throw corruptLog(segment.path, this.offset, `entry ${wanted} is not where it was written`);
+      throw corruptLog(segment.path, this.offset, `entry ${wanted} is missing from its recorded offset`);
     }
     this.entries.push(entry);
     this.bytesLeft -= entry.payload.length;

@@ -220,7 +220,7 @@ class Recovery {
     const lastSequence = this.lastBatch?.batch.commit.sequence ?? 0;
     const { laterCommit, end } = readTail(segment, from, lastSequence + 1);
     if (laterCommit !== undefined) {
-      const problem = `a later batch at ${laterCommit} of ${segment.path} shows that this one was complete`;
+      const problem = `a later batch at ${laterCommit} of ${segment.path} proves that this batch was synced, so it is not a torn write`;
       throw corruptLog(this.active?.path ?? segment.path, this.offset, problem);
     }
     if (end > from) this.garbage.push({ segment, from, to: end });
@@ -270,7 +270,7 @@ class Recovery {
       }
       case frameKinds.hardState: {
         const read = hardStateOf(frame);
-        if (read.currentTerm < this.hardState.currentTerm) return `the term goes back to ${read.currentTerm}`;
+        if (read.currentTerm < this.hardState.currentTerm) return `the term decreases to ${read.currentTerm}`;
         this.hardState = read;
         return undefined;
       }

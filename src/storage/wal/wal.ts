@@ -84,7 +84,7 @@ export interface LogBase {
  */
 export function createWal(options: SegmentOptions, write: WalWrite, base: LogBase = noBase): void {
   assert(!walExists(options.disk, options.directory), () => `there is a log in ${options.directory} already`);
-  assert(write.truncateSuffix === undefined, 'a new log has nothing to remove');
+  assert(write.truncateSuffix === undefined, 'the first write to a new log cannot truncate entries');
   checkSizes(options);
   const header = newSegmentHeader(options, 1);
   const index = new WalIndex(base.index, base.term, base.index, base.term);
@@ -278,11 +278,11 @@ export class Wal {
     if (truncateSuffix !== undefined) {
       assert(
         truncateSuffix <= this.appendedIndex + 1,
-        () => `entry ${truncateSuffix} is removed but was never appended`,
+        () => `cannot truncate from entry ${truncateSuffix}: it was never appended`,
       );
       assert(
         truncateSuffix > this.writer.writtenCommitIndex,
-        () => `entry ${truncateSuffix} is removed but committed`,
+        () => `cannot truncate from entry ${truncateSuffix}: it is committed`,
       );
       this.appendedIndex = truncateSuffix - 1;
       this.readableIndex = Math.min(this.readableIndex, truncateSuffix - 1);
@@ -292,7 +292,7 @@ export class Wal {
       this.appendedIndex++;
       assert(
         entry.index === this.appendedIndex,
-        () => `entry ${entry.index} appended where ${this.appendedIndex} is next`,
+        () => `entry ${entry.index} cannot be appended: the next index is ${this.appendedIndex}`,
       );
     }
     const bytes = walWriteBytes(write, base !== undefined);

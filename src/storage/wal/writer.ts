@@ -203,7 +203,7 @@ export class WalWriter {
     const { encoder, index } = this;
     if (write.hardState !== undefined) {
       const { currentTerm } = write.hardState;
-      assert(currentTerm >= this.hardState.currentTerm, () => `the term goes back to ${currentTerm}`);
+      assert(currentTerm >= this.hardState.currentTerm, () => `the term decreases to ${currentTerm}`);
       encoder.hardState(write.hardState, this.commitIndex);
       this.hardState = write.hardState;
     }

@@ -43,7 +43,7 @@ export const consistency: Field<Consistency> = {
     if (Array.isArray(given) && given.length === 2 && given[0] === numbers.bounded) {
       return { kind: 'bounded', maxStalenessMs: uintAt(given, 1, `${name}, maxStalenessMs`) };
     }
-    return rejectField(position, name, 'the number of a consistency', given);
+    return rejectField(position, name, 'a known consistency code', given);
   },
 };
 

@@ -208,18 +208,18 @@ export function checkCommand(
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
-  if (kind === undefined) malformed(`${bytes[operation]} is not the number of an operation`);
+  if (kind === undefined) malformed(`unknown operation code ${bytes[operation]}`);
   if (found.isBySlot) {
     // The state machine checks whether the slot exists when it applies the command.
-    checkUint(bytes, at + epochIndexAt, 'the index of the epoch');
-    checkUint(bytes, at + sequenceAt, 'the sequence of a command by slot', 2);
+    checkUint(bytes, at + epochIndexAt, "the session's epoch index");
+    checkUint(bytes, at + sequenceAt, "the command's sequence number", 2);
   } else {
     checkUint(bytes, at + createdAt, 'createdClusterTimeMs');
     checkUint(bytes, at + sequenceAt, 'sequence', 1);
   }
   checkUint(bytes, at + acknowledgedAt, 'acknowledgedThrough');
   const last = codecOf(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
-  if (last !== end) malformed(`${end - last} bytes follow the fields of the ${kind}`);
+  if (last !== end) malformed(`the ${kind} has ${end - last} unexpected trailing bytes`);
   return kind;
 }
 
@@ -243,7 +243,7 @@ export function raisedLevelAt(bytes: Buffer, at: number): number {
 
 function checkLeaderCommand(bytes: Buffer, at: number, end: number, number: number): LeaderCommand['kind'] {
   const kind = leaderKinds[number];
-  if (kind === undefined) malformed(`${number} is not the number of a command`);
+  if (kind === undefined) malformed(`unknown command code ${number}`);
   const { size, check } = leaderCodecs[kind];
   if (at + 1 + size !== end) malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
   check(bytes, at + 1);

@@ -18,14 +18,14 @@ import { checkPrincipalTag } from './principal.js';
 export function checkEntryPayload(payload: Uint8Array, software: Software): void {
   const buffer = asBuffer(payload);
   const { length } = buffer;
-  if (length < entryHeaderBytes) malformed(`${length} bytes are shorter than the header`, 0);
+  if (length < entryHeaderBytes) malformed(`it has ${length} bytes, less than the header size`, 0);
   const level = buffer[0] as number;
   if (level === 0) malformed('the format level is 0', 0);
-  checkKnownLevel(level, software, 'the entry is of');
+  checkKnownLevel(level, software, 'the entry has');
   if (!isTime(buffer.readDoubleLE(1))) malformed('the cluster time is invalid', 1);
   if (!isTime(buffer.readDoubleLE(9))) malformed('the wall time is invalid', 9);
   const count = buffer.readUInt32LE(17);
-  if (count > entryLimits.commandsMax) malformed(`${count} commands are over the limit`, 17);
+  if (count > entryLimits.commandsMax) malformed(`it has ${count} commands, over the limit`, 17);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     const tagAt = offset + commandHeaderBytes;
@@ -38,7 +38,7 @@ export function checkEntryPayload(payload: Uint8Array, software: Software): void
     if (start > tagAt) checkPrincipalTagAt(buffer, tagAt, start, level, software);
     offset = start + bytes;
   }
-  if (offset !== length) malformed(`${length - offset} bytes too many`, offset);
+  if (offset !== length) malformed(`it has ${length - offset} unexpected trailing bytes`, offset);
 }
 
 function checkCommandLevel(
@@ -55,9 +55,9 @@ function checkCommandLevel(
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
   if (found.isBySlot) level = Math.max(level, commandLevels.sessionSlot);
-  checkKnownLevel(level, software, 'a command of the entry is of');
+  checkKnownLevel(level, software, 'a command in the entry has');
   if (level > entryLevel) {
-    malformed(`${kind} belongs to format level ${level}, its entry to ${entryLevel}`, start);
+    malformed(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
   }
   // The target level must equal the entry's level. Otherwise applying the entry would upgrade to a level that
   // was not checked here.

@@ -78,7 +78,7 @@ export function encodeEntryPayload(
   assert(
     isTime(times.clusterTimeMs) && isTime(times.wallTimeMs),
     () =>
-      `times of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
+      `the timestamps of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
   );
   assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
   // Avoid Buffer's shared pool: entries stay cached for a long time and would pin it.
@@ -124,10 +124,10 @@ export function decodeEntryPayload(
 ): EntryContent {
   const times = decodeEntryTimes(payload);
   const level = payload[0] as number;
-  checkKnownLevel(level, software, 'the entry is of');
+  checkKnownLevel(level, software, 'the entry has');
   const buffer = asBuffer(payload);
   const count = buffer.readUInt32LE(17);
-  if (count > entryLimits.commandsMax) throw corrupt(`${count} commands are over the limit`, 17);
+  if (count > entryLimits.commandsMax) throw corrupt(`it has ${count} commands, over the limit`, 17);
   const commands: Command[] = [];
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
@@ -145,7 +145,8 @@ export function decodeEntryPayload(
     }
     offset = end;
   }
-  if (offset !== buffer.length) throw corrupt(`${buffer.length - offset} bytes too many`, offset);
+  if (offset !== buffer.length)
+    throw corrupt(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
   return { level, times, commands };
 }
 
@@ -153,7 +154,7 @@ export function decodeEntryPayload(
 export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   const buffer = asBuffer(payload);
   if (buffer.length < entryHeaderBytes)
-    throw corrupt(`${buffer.length} bytes are shorter than the header`, 0);
+    throw corrupt(`it has ${buffer.length} bytes, less than the header size`, 0);
   if (buffer[0] === 0) throw corrupt('the format level is 0', 0);
   const clusterTimeMs = buffer.readDoubleLE(1);
   const wallTimeMs = buffer.readDoubleLE(9);

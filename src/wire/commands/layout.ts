@@ -61,7 +61,10 @@ export const uintBytes = 8;
 const highMax = 0x1f_ffff;
 
 export function writeUint(into: Buffer, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, 'a number of a command is not an integer 0 .. 2^53-1');
+  assert(
+    Number.isSafeInteger(value) && value >= 0,
+    'a numeric field of a command is not an integer 0 .. 2^53-1',
+  );
   writeLittleWord(into, at, value | 0);
   writeLittleWord(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
@@ -72,7 +75,7 @@ export function readUint(bytes: Buffer, at: number): number {
 }
 
 export function writeUint32(into: Buffer, at: number, value: number): void {
-  assert(value >>> 0 === value, 'a number of a command is not an integer 0 .. 2^32-1');
+  assert(value >>> 0 === value, 'a numeric field of a command is not an integer 0 .. 2^32-1');
   writeLittleWord(into, at, value);
 }
 
@@ -99,7 +102,7 @@ export function checkUint(bytes: Buffer, at: number, name: string, min = 0): voi
 
 /** Throws `PROTOCOL` unless `bytes` bytes fit between `at` and `end`. */
 export function checkAvailable(at: number, bytes: number, end: number): void {
-  if (at + bytes > end) malformed('it ends too early');
+  if (at + bytes > end) malformed('the command is truncated');
 }
 
 export function readText(bytes: Buffer, at: number, end: number): ByteString {

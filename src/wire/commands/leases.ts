@@ -61,7 +61,8 @@ export const leaseCodecs: {
       checkAvailable(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
-      if (count > keptLeasesMax) malformed(`it renews ${count} leases, over the limit of ${keptLeasesMax}`);
+      if (count > keptLeasesMax)
+        malformed(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
       checkAvailable(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;

@@ -200,7 +200,8 @@ export function encodeTransaction(transaction: TransactionOperation): Uint8Array
 export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const buffer = asBuffer(bytes);
   const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
-  if (end !== buffer.length) malformed(`${buffer.length - end} bytes follow the transaction`);
+  if (end !== buffer.length)
+    malformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
   return readTransaction(buffer, 0).transaction;
 }
 
@@ -264,7 +265,7 @@ function checkTransaction(
   for (let i = 0; i < steps; i++) {
     checkAvailable(next, headerBytes, end);
     const kind = stepKinds[bytes[next] as number];
-    if (kind === undefined) malformed(`${bytes[next]} is not the number of a step`);
+    if (kind === undefined) malformed(`unknown transaction step code ${bytes[next]}`);
     const stepFlags = bytes[next + 1] as number;
     next = codecOf(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
   }
@@ -329,7 +330,7 @@ function writeCompare(into: Buffer, at: number, compare: Compare): void {
 function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeatures): number {
   checkAvailable(at, headerBytes, end);
   const kind = compareKinds[bytes[at] as number];
-  if (kind === undefined) malformed(`${bytes[at]} is not the number of a compare`);
+  if (kind === undefined) malformed(`unknown transaction compare code ${bytes[at]}`);
   const flags = bytes[at + 1] as number;
   const isSpan = (flags & ofSpan) !== 0;
   const isKnown = flags <= (relationMask | ofSpan | ofSpanWithEnd) && (isSpan || flags < ofSpanWithEnd);
@@ -341,7 +342,7 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
   if (!isSpan) checkKey(bytes.readUInt16LE(at + headerBytes));
   if (kind !== 'value') {
     checkAvailable(operandAt, uintBytes, end);
-    checkUint(bytes, operandAt, `the number compared with a ${kind}`);
+    checkUint(bytes, operandAt, `the operand of a ${kind} compare`);
     return operandAt + uintBytes;
   }
   checkAvailable(operandAt, 4, end);
@@ -435,7 +436,8 @@ function readSpan(bytes: Buffer, at: number, withEnd: boolean): KeySpan {
 function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec<S>['check'] {
   return (bytes, at, end, flags, found) => {
     if ((flags & hasCondition) === 0) return codec.check(bytes, at, end, flags, found);
-    const message = 'a step of a transaction has no condition of its own; use compare';
+    const message =
+      "a transaction step cannot have its own condition; add the condition to the transaction's compares";
     throw new KvorumError('INVALID_ARGUMENT', message);
   };
 }

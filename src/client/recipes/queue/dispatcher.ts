@@ -239,4 +239,4 @@ export class Dispatcher {
 }
 
 /** Ends a round whose calls have all given up. Callers never see it. */
-const unwanted = new KvorumError('ABORTED', 'no call waits for a job');
+const unwanted = new KvorumError('ABORTED', 'no take() call is waiting for a job');

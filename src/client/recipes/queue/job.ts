@@ -52,7 +52,7 @@ export class OpenJob implements Job {
     );
     this.#end();
     if (!succeeded)
-      throw new KvorumError('GUARD_FAILED', 'the claim of the job is lost; nothing was changed');
+      throw new KvorumError('GUARD_FAILED', 'the claim on the job was lost; nothing was changed');
   }
 
   async giveBack(options: WriteOptions = {}): Promise<void> {

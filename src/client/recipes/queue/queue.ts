@@ -49,7 +49,7 @@ export class OpenQueue implements Queue {
       this.#dispatcher = this.#calls.dispatcher();
       const job = await this.#dispatcher.take(this, options.waitMs === 0, scope);
       if (job !== undefined) return job;
-      throw new KvorumError('TIMEOUT', `queue ${this.name}: no job is free, and waitMs is 0`);
+      throw new KvorumError('TIMEOUT', `queue ${this.name}: no job is available, and waitMs is 0`);
     } finally {
       scope.close();
     }

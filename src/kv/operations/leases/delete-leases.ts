@@ -32,7 +32,7 @@ export class LeaseDeletion implements Prefetch {
         return true;
       }
       const existing = existingOf(memtables.head(key));
-      assert(existing !== undefined, 'a lease has a key that does not exist');
+      assert(existing !== undefined, 'a key attached to a lease does not exist');
       change.delete(key, existing);
       this.deleted++;
     }

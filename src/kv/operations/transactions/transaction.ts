@@ -37,7 +37,7 @@ export const transaction: OperationRule<TransactionOperation> = {
 
   apply({ memtables, change }, context) {
     const plan = context.load;
-    assert(plan instanceof Plan, 'a transaction was not planned');
+    assert(plan instanceof Plan, 'a transaction was executed before its branches were planned');
     if (plan.isTooLarge) return change.result('TOO_LARGE', plan.keys);
     const { rejection } = plan;
     if (rejection !== undefined) return change.result(rejection.code, rejection.step, plan.path);

@@ -33,17 +33,21 @@ export function checkWrittenOnce(
   const revisionsOf = (facts: typeof all): string => facts.map(({ revision }) => revision).join(', ');
   const ofTwin = revisionsOf(all.filter(({ key }) => key === call.twin));
   if (call.twin !== undefined && ofTwin !== revisionsOf(written)) {
-    const where = `the key was written at [${revisionsOf(written)}], its twin at [${ofTwin}]`;
+    const where = `two keys that one transaction writes together have different revisions: [${revisionsOf(written)}] and [${ofTwin}]`;
     violations.add('tornTransaction', client, `${describeOperation(operation)}; ${where}`);
   }
   if (written.length > 1) {
-    const message = `${describeOperation(operation)}; in history at ${revisionsOf(written)}`;
+    const message = `${describeOperation(operation)}; the store's history has this write at revisions ${revisionsOf(written)}`;
     violations.add('appliedTwice', client, message);
   }
   const hadNoEffect = result?.kind === 'failed' && result.outcome === 'none';
   const isConflict = result?.kind === 'written' && result.code === 'CONFLICT';
   if ((hadNoEffect || isConflict) && written.length > 0) {
-    violations.add('falseFailure', client, `${describeOperation(operation)}; but the write is in history`);
+    violations.add(
+      'falseFailure',
+      client,
+      `${describeOperation(operation)}; the write was reported as not applied, but it is in the store's history`,
+    );
   }
 }
 
@@ -103,7 +107,12 @@ function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings
     if (other === undefined || reported.isOwn) owners.set(reported.revision, reported);
     if (other === undefined || other.source === operation) continue;
     if ((reported.isOwn && other.isOwn) || operation.k !== other.source.k) {
-      findings.add('revisionSequence', 'it shares its revision with another write', operation, other.source);
+      findings.add(
+        'revisionSequence',
+        'this write has the same revision as another write',
+        operation,
+        other.source,
+      );
     }
   }
 }
@@ -122,12 +131,17 @@ function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void 
     const writer = writers.get(reported.value);
     if (writer === undefined || writer === 'many') continue;
     if (writer.out.st === 'fail') {
-      findings.add('falseFailure', 'it failed, but its value was read', writer, operation);
+      findings.add(
+        'falseFailure',
+        'this write was reported as failed, but its value was read',
+        writer,
+        operation,
+      );
     }
     const other = versionByValue.get(reported.value);
     if (other === undefined) versionByValue.set(reported.value, reported);
     else if (other.revision !== reported.revision) {
-      const reason = `its value appears at revisions ${other.revision} and ${reported.revision}`;
+      const reason = `this write was applied twice: its value appears at revisions ${other.revision} and ${reported.revision}`;
       const evidence = [other.source, operation].filter((source) => source !== writer);
       findings.add('appliedTwice', reason, writer, ...evidence);
     }

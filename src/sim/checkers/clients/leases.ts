@@ -33,7 +33,7 @@ export function checkLeases(
     return [{ holding, validUntilNs: holding.aliveUntilUs * 1_000, lostAtNs }];
   });
   for (const { holding, earlyMs } of findEarlyLosses(tenures)) {
-    const message = `lost the lock with token ${holding.token} ${earlyMs} ms before its lease expired by its own clock`;
+    const message = `the holder of fencing token ${holding.token} lost the lock ${earlyMs} ms before its lease expired by the holder's clock`;
     violations.add('leaseEndedEarly', holding.name, message);
   }
   for (const { revision, token, holder } of findStaleWrites(writesTo(leaseKeys.guarded), holderAt)) {

@@ -109,7 +109,7 @@ function checkKey(
   }
   const contradiction = operations.find(isContradiction);
   if (contradiction !== undefined) {
-    const explanation = `cas by ${contradiction.c} failed although it found what it expected`;
+    const explanation = `cas by ${contradiction.c} failed although the key had the expected value`;
     return { result: 'violation', key, smallest: [contradiction], explanation };
   }
   const register = registerOf(operations);

@@ -18,7 +18,7 @@ export class MonotonicChecker implements RaftChecker {
     if (earlier !== undefined) this.checkRestart(now, earlier);
     if (now.commitIndex > now.lastIndex || now.appliedIndex > now.commitIndex) {
       const { appliedIndex, commitIndex, lastIndex } = now;
-      const message = `applied ${appliedIndex}, committed ${commitIndex}, last ${lastIndex}`;
+      const message = `indexes are out of order: appliedIndex ${appliedIndex}, commitIndex ${commitIndex}, lastIndex ${lastIndex}`;
       this.violations.add('indexOrder', now.nodeId, message);
     }
     if (before === undefined) return;
@@ -27,7 +27,7 @@ export class MonotonicChecker implements RaftChecker {
         this.violations.add(
           'monotonicState',
           now.nodeId,
-          `${field} fell from ${before[field]} to ${now[field]}`,
+          `${field} decreased from ${before[field]} to ${now[field]}`,
         );
       }
     }
@@ -42,7 +42,7 @@ export class MonotonicChecker implements RaftChecker {
   private checkBase(now: Observation): void {
     const { baseIndex, durableAppliedIndex, lastIndex, stateMachine } = now;
     if (baseIndex <= lastIndex && (stateMachine === undefined || baseIndex <= durableAppliedIndex)) return;
-    const message = `log after ${baseIndex} to ${lastIndex}, durably applied ${durableAppliedIndex}`;
+    const message = `the log (baseIndex ${baseIndex}, lastIndex ${lastIndex}) does not cover the durable applied index ${durableAppliedIndex}`;
     this.violations.add('indexOrder', now.nodeId, message);
   }
 
@@ -51,7 +51,7 @@ export class MonotonicChecker implements RaftChecker {
     if (now.stateMachine === undefined || isRebuilt(now, earlier)) return;
     const appliedIndex = now.stateMachine.appliedIndex;
     if (appliedIndex >= earlier.durableAppliedIndex) return;
-    const message = `had applied ${earlier.durableAppliedIndex} durably, restarted with ${appliedIndex}`;
+    const message = `restarted with appliedIndex ${appliedIndex}, although index ${earlier.durableAppliedIndex} was durably applied before`;
     this.violations.add('monotonicState', now.nodeId, message);
   }
 }

@@ -36,7 +36,11 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
   let previous = 0;
   for (const fact of timeline.facts) {
     if (fact.revision !== previous && fact.revision !== previous + 1) {
-      violations.add('revisionSequence', 'history', `revision ${fact.revision} follows ${previous}`);
+      violations.add(
+        'revisionSequence',
+        'history',
+        `revisions are not consecutive: ${fact.revision} follows ${previous}`,
+      );
     }
     previous = fact.revision;
     if (fact.deleted) continue;
@@ -60,7 +64,11 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
     checkFoundByTransaction(operation, timeline, violations);
     const foundNothing = call.kind === 'delete' && result.code === 'OK' && result.count === 0;
     if (!foundNothing || timeline.at(call.key, result.revision) === undefined) return;
-    violations.add('readValue', client, `${describeOperation(operation)}; the key existed`);
+    violations.add(
+      'readValue',
+      client,
+      `${describeOperation(operation)}; the store's history shows that the key existed`,
+    );
   }
 }
 
@@ -91,7 +99,7 @@ function checkFoundByTransaction(
   violations.add(
     'readValue',
     client,
-    `${describeOperation(operation)}; its steps read [${description.join(', ')}]`,
+    `${describeOperation(operation)}; according to the store's history, its steps should have read [${description.join(', ')}]`,
   );
 }
 
@@ -100,7 +108,11 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
   if (result?.kind !== 'written' || (call.kind !== 'put' && call.kind !== 'delete')) return;
   if (call.condition === undefined) {
     if (result.code === 'CONFLICT') {
-      violations.add('conditionJudged', client, `${describeOperation(operation)}; there was no condition`);
+      violations.add(
+        'conditionJudged',
+        client,
+        `${describeOperation(operation)}; it reported a conflict although it had no condition`,
+      );
     }
     return;
   }
@@ -109,7 +121,11 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
   const evaluatedAt = tookEffect(operation) ? result.revision - 1 : result.revision;
   const actual = timeline.at(call.key, evaluatedAt)?.revision ?? 0;
   if ((actual === call.condition) !== (result.code === 'OK')) {
-    violations.add('conditionJudged', client, `${describeOperation(operation)}; the key was at ${actual}`);
+    violations.add(
+      'conditionJudged',
+      client,
+      `${describeOperation(operation)}; the store's history shows the key at revision ${actual}`,
+    );
   }
 }
 
@@ -125,7 +141,11 @@ function checkRead(operation: OperationRecord, timeline: Timeline, violations: V
     expected.every((fact, i) => isSameRecord(fact, result.records[i]));
   if (isSame) return;
   const description = expected.map(({ key, value, revision }) => `${key}=${value}@${revision}`).join(', ');
-  violations.add('readValue', client, `${describeOperation(operation)}; history says [${description}]`);
+  violations.add(
+    'readValue',
+    client,
+    `${describeOperation(operation)}; the store's history has [${description}]`,
+  );
 }
 
 function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean {
@@ -220,14 +240,19 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
   const id = isSwap ? 'conditionJudged' : 'readValue';
   const named = isSwap ? undefined : reportedVersion(operation);
   if (named !== undefined && named.revision > at) {
-    findings.add(id, `the value it read is newer than revision ${at}`, operation);
+    findings.add(id, `the value read is newer than revision ${at}`, operation);
   } else if (newest === undefined) {
     if (found === null || named !== undefined || mayComeFromUnknownWrite(found, operation, evidence)) return;
     findings.add(id, `no write had produced that value by revision ${at}`, operation);
   } else {
     const isSame = named === undefined ? newest.value === found : newest.revision <= named.revision;
     if (isSame || (named === undefined && mayComeFromUnknownWrite(found, operation, evidence))) return;
-    findings.add(id, `at revision ${at} the key had the value reported by:`, operation, newest.source);
+    findings.add(
+      id,
+      `at revision ${at} the key had a different value, as this operation shows:`,
+      operation,
+      newest.source,
+    );
   }
 }
 
@@ -248,7 +273,7 @@ function checkAbsentInTime(
   if (before === 0 || mayComeFromUnknownWrite(null, operation, evidence)) return;
   const within = evidence.versions.slice(before - 1, countVersions(evidence, to));
   if (within.some(({ value }) => value === null)) return;
-  const reason = `the key existed at every revision that the store can have had during the call (${from} to ${to})`;
+  const reason = `the key was read as absent, but it existed at every revision during the call (${from} to ${to})`;
   findings.add('realTimeOrder', reason, operation);
 }
 
@@ -283,7 +308,7 @@ function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(
       'realTimeOrder',
-      'a newer version had been returned before it was called:',
+      'stale read: this operation had returned a newer version before the read started:',
       stale,
       returnedBefore,
     );
@@ -301,7 +326,7 @@ function checkStoreRealTime(evidence: readonly KeyEvidence[], findings: Findings
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(
       'realTimeOrder',
-      'the store had already reached a later revision before it was called:',
+      'stale revision: this operation had returned a later revision before the call started:',
       stale,
       returnedBefore,
     );

@@ -18,7 +18,11 @@ export function checkHijackResponse(client: string, response: ServerFrame, viola
   const code = response.kind === 'error' ? response.code : response.kind;
   if (code === 'DENIED') return true;
   if (!harmlessCodes.includes(code)) {
-    violations.add('stranger', client, `another user used its session and got ${code} instead of DENIED`);
+    violations.add(
+      'stranger',
+      client,
+      `another user sent a write in this client's session and got ${code} instead of DENIED`,
+    );
   }
   return false;
 }

@@ -49,10 +49,10 @@ function report(
   const before = last?.version ?? 0;
   const isLost = version < before + puts.length;
   const count = puts.length === 1 ? '1 write is' : `${puts.length} writes are`;
-  const writes = `${count} known since version ${before}`;
+  const writes = `${count} recorded since version ${before}`;
   const reason = isLost
-    ? `version ${version}, but ${writes}, and no deletion explains it`
-    : `version ${version}, but only ${writes}, and no other write can explain the difference`;
+    ? `the key's version is ${version}, which is too low: ${writes}, and the key was not deleted`
+    : `the key's version is ${version}, which is too high: only ${writes}, and no other write can explain the difference`;
   const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.source);
   const evidence = new Set(others.filter((one) => one !== numberedBy));
   findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, numberedBy, ...evidence);

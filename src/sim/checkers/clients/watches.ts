@@ -62,7 +62,7 @@ class WatchChecker {
     for (const [i, session] of lives.entries()) {
       const found = this.begin(session, i === 0, read) ?? this.takeAll(session, (next) => (read = next));
       if (found === undefined) continue;
-      violations.add(found.id, name, `process ${i + 1} of the watch of ${prefix}*: ${found.message}`);
+      violations.add(found.id, name, `the watcher of ${prefix}* (process ${i + 1}): ${found.message}`);
       return;
     }
   }
@@ -130,7 +130,9 @@ class WatchChecker {
     this.next = this.indexAfter({ revision });
     this.through = revision;
     if (revision >= newest) return undefined;
-    return problem(`starts after revision ${revision}, although ${newest} was known before it was opened`);
+    return problem(
+      `starts after revision ${revision}, although revision ${newest} was acknowledged before the watch was opened`,
+    );
   }
 
   private takeProgress(revision: number): Problem | undefined {
@@ -144,7 +146,7 @@ class WatchChecker {
   private takeChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
     // An interrupted resync is discarded.
     this.set = undefined;
-    if (this.next === undefined) return problem(`received revision ${revision} before it started`);
+    if (this.next === undefined) return problem(`received revision ${revision} before the watch had started`);
     if (isFirst === (this.own[this.next - 1]?.revision === revision)) {
       return problem(
         `received a batch of revision ${revision} wrongly marked as ${isFirst ? 'its first part' : 'a continuation'}`,
@@ -160,7 +162,7 @@ class WatchChecker {
     if (more === (next?.revision === revision)) return undefined;
     return problem(
       more
-        ? `waits for more of revision ${revision}`
+        ? `is still waiting for the remaining events of revision ${revision}`
         : `treated revision ${revision} as complete without ${describe(next)}`,
     );
   }
@@ -195,7 +197,7 @@ class WatchChecker {
       this.set = { revision, records: [] };
       if (this.next !== undefined && (reason === 'current' || compactedRevision <= this.through)) {
         return resync(
-          `resynced at ${revision} for no reason (${reason}): it had received through ${this.through}, and history is available from ${compactedRevision}`,
+          `resynced at ${revision} unnecessarily (${reason}): it had received events through revision ${this.through}, and history is available from ${compactedRevision}`,
         );
       }
     }

@@ -46,7 +46,7 @@ export class AttackerChecker {
   closed(by: NodeId, to: string, reason: string): void {
     if (to === this.attacker) this.checkNoLeak(by, reason);
     else if (this.receiver === by && this.isMember(by))
-      this.add(by, `it closed its link with ${to} as a result: ${reason}`);
+      this.add(by, `the node closed its link with ${to} as a result: ${reason}`);
   }
 
   /** Called after each Raft step. */
@@ -68,17 +68,18 @@ export class AttackerChecker {
 
   sentToAttacker(by: NodeId, frame: PeerFrame): void {
     if (this.isCertified)
-      this.add(by, `it sent a ${frame.kind} to the attacker, which has no member certificate`);
+      this.add(by, `the node sent a ${frame.kind} frame to the attacker, which has no member certificate`);
     else if (frame.kind === 'refusal') this.checkNoLeak(by, frame.message);
     else if (frame.kind !== 'hello')
-      this.add(by, `it sent a ${frame.kind} to the attacker, which is unauthenticated`);
+      this.add(by, `the node sent a ${frame.kind} frame to the attacker, which is unauthenticated`);
     else if (frame.instanceId !== undefined && this.isMember(by))
-      this.add(by, 'its hello revealed its instance id');
+      this.add(by, "the node's handshake revealed its instance ID");
   }
 
   private checkNoLeak(by: NodeId, text: string): void {
-    for (const [secret, what] of this.secrets) if (text.includes(secret)) this.add(by, `it revealed ${what}`);
-    if (/\bterm \d/.test(text)) this.add(by, `it revealed a term: ${text}`);
+    for (const [secret, what] of this.secrets)
+      if (text.includes(secret)) this.add(by, `the node revealed ${what}`);
+    if (/\bterm \d/.test(text)) this.add(by, `the node revealed its Raft term: ${text}`);
   }
 
   private add(where: NodeId, what: string): void {

@@ -24,7 +24,7 @@ export function checkClientErrors(operation: OperationRecord, violations: Violat
   if (returnedUs === undefined || returnedUs > calledUs + timeoutMs * 1000 + lateUsMax) {
     const took =
       returnedUs === undefined ? 'never returned' : `returned after ${(returnedUs - calledUs) / 1000} ms`;
-    const message = `${describeOperation(operation)}; ${took}, time allowed ${timeoutMs} ms`;
+    const message = `${describeOperation(operation)}; ${took}, but its timeout was ${timeoutMs} ms`;
     violations.add('deadline', client, message);
   }
   if (result?.kind !== 'failed' || expectedErrors.has(result.code)) return;

@@ -124,7 +124,7 @@ export class CommittedChecker implements RaftChecker {
     if (catchUpTargets === undefined) return;
     this.catchUpTargets.delete(nodeId);
     if (durableIndex >= catchUpTargets) return;
-    const message = `votes again with entries up to ${durableIndex}, but entries up to ${catchUpTargets} were committed when it was rebuilt`;
+    const message = `resumed voting after a repair with entries only up to ${durableIndex}, although entries up to ${catchUpTargets} were committed before the repair`;
     this.violations.add('durableAcknowledgement', nodeId, message);
   }
 
@@ -136,7 +136,7 @@ export class CommittedChecker implements RaftChecker {
     if (now.currentTerm !== before.currentTerm || now.commitIndex <= before.commitIndex) return;
     const term = now.log.termAt(now.commitIndex);
     if (term !== now.currentTerm) {
-      const message = `the leader of term ${now.currentTerm} committed up to an entry of term ${term}`;
+      const message = `the leader of term ${now.currentTerm} advanced its commit index to an entry of the earlier term ${term}`;
       this.violations.add('commitRule', now.nodeId, message);
     }
     for (const { index, configuration } of decisions) {
@@ -147,7 +147,7 @@ export class CommittedChecker implements RaftChecker {
       this.violations.add(
         'durableCommit',
         now.nodeId,
-        `entry ${index} was committed, but is on the disks of ${holders.join(', ')} only`,
+        `entry ${index} was committed, but is durable only on ${holders.join(', ')}, which is not a majority`,
       );
     }
   }
@@ -169,12 +169,12 @@ export class CommittedChecker implements RaftChecker {
     const term = now.log.termAt(index) ?? 0;
     const known = this.committed[index];
     if (index > this.committed.length || (known === undefined && index === now.log.baseIndex)) {
-      const message = `its log begins after entry ${index}, but only ${this.lastIndex} entries are committed`;
+      const message = `the log is compacted through entry ${index}, but only ${this.lastIndex} entries are committed`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
     } else if (known === undefined) {
       this.committed[index] = { logHash, term, committedInTerm: now.currentTerm };
     } else if (known.logHash !== logHash || known.term !== term) {
-      const message = `entry ${index} is committed with term ${term} here, with term ${known.term} elsewhere`;
+      const message = `entry ${index} is committed with term ${term} on this node, but with term ${known.term} on another`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
     }
   }
@@ -201,7 +201,7 @@ export class CommittedChecker implements RaftChecker {
       const known = this.stateHashes.get(index);
       if (known === undefined) this.stateHashes.set(index, hash);
       else if (known !== hash) {
-        const message = `the state after entry ${index} is ${hash} here, ${known} elsewhere`;
+        const message = `the state hash after entry ${index} is ${hash} on this node, but ${known} on another`;
         this.violations.add('stateMachineSafety', now.nodeId, message);
       }
     }

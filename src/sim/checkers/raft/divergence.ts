@@ -23,7 +23,7 @@ export function checkOneHistory(members: readonly HistoryHolder[], violations: V
       violations.add(
         'twoHistories',
         name,
-        `has committed entry ${index} with term ${here}, but ${other.name} with term ${there}, and both keep running`,
+        `has committed entry ${index} with term ${here}, but ${other.name} committed it with term ${there}, and neither node has stopped`,
       );
     }
   }

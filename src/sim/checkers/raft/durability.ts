@@ -25,7 +25,11 @@ export function checkAcknowledged(
       (fact) => fact.key === call.key && (call.kind === 'put' ? fact.value === call.value : fact.deleted),
     );
   if (isThere) return;
-  violations.add('acknowledgedWriteLost', client, `${describeOperation(operation)}; not in history`);
+  violations.add(
+    'acknowledgedWriteLost',
+    client,
+    `${describeOperation(operation)}; the acknowledged write is missing from the store's history`,
+  );
 }
 
 /** The state of a key after all operations have ended. */
@@ -97,7 +101,7 @@ function lossOf(
   const found =
     final.value === null ? 'the key is absent' : `the key is ${final.value} at revision ${final.rev}`;
   if (own !== undefined && final.rev > 0) {
-    if (final.rev < own) return `in the end ${found}`;
+    if (final.rev < own) return `in the final read ${found}`;
     const { ver } = write.out;
     const isOther = final.value !== valueWritten(write) || (ver !== undefined && ver !== final.version);
     if (final.rev === own && isOther) return `in the end ${found}, version ${final.version}`;

@@ -105,12 +105,12 @@ export class DurableAckChecker implements RaftChecker {
    */
   private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: Commitments): void {
     if (currentTerm < commitments.followedTerm) {
-      const message = `was rebuilt in term ${currentTerm} after following the leader of term ${commitments.followedTerm}`;
+      const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.followedTerm}`;
       this.violations.add('durableVote', nodeId, message);
     }
     const vote = commitments.votes.get(currentTerm);
     if (vote === undefined || votedFor !== undefined) return;
-    const message = `was rebuilt in term ${currentTerm} with no vote, although it voted for ${vote}`;
+    const message = `was repaired with no recorded vote in term ${currentTerm}, although it had voted for ${vote}`;
     this.violations.add('durableVote', nodeId, message);
   }
 
@@ -125,7 +125,7 @@ export class DurableAckChecker implements RaftChecker {
     const isCurrent = term >= node.currentTerm && !isCutShort;
     if (matchIndex > node.lastIndex || (isCurrent && matchIndex > node.durableIndex)) {
       if (!isCurrent) return;
-      const text = `acknowledged entry ${matchIndex}, holds ${node.lastIndex}, durably ${node.durableIndex}`;
+      const text = `acknowledged entry ${matchIndex}, but its log ends at ${node.lastIndex} and is durable through ${node.durableIndex}`;
       this.violations.add('durableAcknowledgement', node.nodeId, text);
     } else if (matchIndex > commitments.acknowledgedIndex) {
       this.setAcknowledged(commitments, matchIndex, node);
@@ -139,7 +139,7 @@ export class DurableAckChecker implements RaftChecker {
     }
     const vote = commitments.votes.get(now.currentTerm);
     if (vote !== undefined && now.votedFor !== vote) {
-      const message = `forgot its vote for ${vote} in term ${now.currentTerm}, holds ${now.votedFor}`;
+      const message = `forgot its vote for ${vote} in term ${now.currentTerm}; votedFor is now ${now.votedFor}`;
       this.violations.add('durableVote', now.nodeId, message);
     }
     const { acknowledgedIndex, acknowledgedHash } = commitments;
@@ -150,7 +150,7 @@ export class DurableAckChecker implements RaftChecker {
       this.setAcknowledged(commitments, Math.min(acknowledgedIndex, now.lastIndex), now);
       return;
     }
-    const message = `acknowledged the log up to ${acknowledgedIndex}, restarted with up to ${now.lastIndex}`;
+    const message = `acknowledged entries up to ${acknowledgedIndex}, but restarted with a log that ends at ${now.lastIndex}`;
     this.violations.add('durableAcknowledgement', now.nodeId, message);
   }
 

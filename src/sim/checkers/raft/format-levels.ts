@@ -69,7 +69,7 @@ export class FormatLevelChecker implements RaftChecker {
     // A crash may lose applied state that was not yet stored, so compare only once the node has caught up.
     const isStored = previous !== undefined && stateMachine.appliedIndex >= previous.appliedIndex;
     if (isStored && level < previous.formatLevel) {
-      const message = `its format level fell from ${previous.formatLevel} to ${level}`;
+      const message = `its format level decreased from ${previous.formatLevel} to ${level}`;
       this.violations.add('formatLevel', nodeId, message);
     }
   }

@@ -37,7 +37,7 @@ export class LeaseChecker {
     this.violations.add(
       'leaseRead',
       name,
-      `served a lease read in term ${term} while ${later.name} led term ${later.raft?.currentTerm}`,
+      `served a leader-lease read in term ${term} while ${later.name} led term ${later.raft?.currentTerm}`,
     );
     return true;
   }

@@ -32,7 +32,7 @@ export class LogChecker implements RaftChecker {
 
   observe(now: Observation, before: Observation | undefined): void {
     if (before === undefined && now.log.hashAt(now.log.baseIndex) === undefined) {
-      const message = `begins after entry ${now.log.baseIndex} of a log that no node ever had`;
+      const message = `has a log compacted through entry ${now.log.baseIndex}, but no node ever had that entry`;
       this.violations.add('logMatching', now.nodeId, message);
     }
     if (now.truncatedFrom !== undefined && before !== undefined) {
@@ -50,7 +50,7 @@ export class LogChecker implements RaftChecker {
     const term = now.log.termAt(index) ?? 0;
     const previousTerm = now.log.termAt(index - 1) ?? 0;
     if (term < previousTerm || term > now.currentTerm) {
-      const message = `entry ${index} has term ${term} after ${previousTerm}, in term ${now.currentTerm}`;
+      const message = `entry ${index} has term ${term}, which is not between the previous entry's term ${previousTerm} and currentTerm ${now.currentTerm}`;
       this.violations.add('logMatching', now.nodeId, message);
     }
     const hash = now.log.hashAt(index);

@@ -79,7 +79,7 @@ export class QuorumContactChecker {
       this.checkSilence(raft, nodeId, known, input.now);
     }
     if (known.awakeMs > this.silenceMsMax) {
-      const message = `leads term ${known.term} and ran for ${known.awakeMs} ms without its timer firing`;
+      const message = `is the leader of term ${known.term}, but ran for ${known.awakeMs} ms without checking its quorum`;
       this.violations.add('leaderUnchecked', nodeId, message);
     }
   }

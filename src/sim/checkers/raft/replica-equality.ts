@@ -50,7 +50,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
     }
     const position = firstDifference(first.records, replica.records);
     if (position === undefined) continue;
-    const message = `at index ${index} it differs from ${first.name} in record ${JSON.stringify(position)}`;
+    const message = `at index ${index} the store differs from that of ${first.name} in record ${JSON.stringify(position)}`;
     violations.add('replicaEquality', replica.name, message);
   }
 }
@@ -117,33 +117,34 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     const mayMiss = position.revision <= compacted || (isCreation && version.previousRevision <= compacted);
     const isNext = version.previousRevision === (before?.modRevision ?? 0);
     if (!isNext && !(before === undefined && mayMiss)) {
-      return `revision ${position.revision} of a key follows ${version.previousRevision}, which is not its previous version`;
+      return `revision ${position.revision} of a key links to revision ${version.previousRevision}, which is not the key's previous version`;
     }
     const milestones = before?.milestones ?? unknownMilestones(version.historyLength - 1);
     const head = newestOf(version, milestones);
     newest.set(version.key, { ...head, milestones: clearCompactedLinks(head.milestones, compacted) });
     lastRevision = Math.max(lastRevision, position.revision);
   }
-  if (applied === undefined) return records.length === 0 ? undefined : 'it has records but no applied index';
+  if (applied === undefined)
+    return records.length === 0 ? undefined : 'the store has records but no applied index';
   if (applied.revision !== lastRevision) {
-    return `it is at revision ${applied.revision}, its history at ${lastRevision}`;
+    return `the store is at revision ${applied.revision}, but its history ends at ${lastRevision}`;
   }
   const content = new ContentHash();
   for (const [key, version] of newest) {
     if (!isHeadOf(key, version, byKey))
-      return `the head of key ${JSON.stringify(key)} is not its newest version`;
+      return `the current record of key ${JSON.stringify(key)} is not its newest version`;
     if (version.deleted) continue;
     const { value, createRevision, modRevision, version: number, leaseId } = version;
     content.add(...hashRecord(key, value, createRevision, modRevision, number, leaseId));
   }
-  if (heads !== newest.size) return `it has ${heads} heads for ${newest.size} keys`;
+  if (heads !== newest.size) return `the store has ${heads} current records for ${newest.size} keys`;
   const found = hashHex(content.high, content.low);
   const expected = hashHex(applied.contentHigh, applied.contentLow);
-  if (found !== expected) return `its content hash is ${expected}, but its records hash to ${found}`;
+  if (found !== expected) return `the store's content hash is ${expected}, but its records hash to ${found}`;
   const tablesFound = hashHex(tables.high, tables.low);
   const tablesExpected = hashHex(applied.tablesHigh, applied.tablesLow);
   if (tablesFound === tablesExpected) return undefined;
-  return `the hash of its tables is ${tablesExpected}, but their records hash to ${tablesFound}`;
+  return `the store's table hash is ${tablesExpected}, but their records hash to ${tablesFound}`;
 }
 
 function isHeadOf(key: ByteString, version: Version, byKey: ReadonlyMap<ByteString, Uint8Array>): boolean {

@@ -40,7 +40,8 @@ function explainTwoSwaps(readers: readonly Evidence[]): string | undefined {
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace = first.writes !== nothing && second.writes !== nothing && first.needs === second.needs;
   if (!bothReplace) return undefined;
-  const once = 'but the first of the two replaced it, and no write can have restored it between them';
+  const once =
+    'but the earlier operation had replaced that value, and no write can have restored it in between';
   return `${describeRead(first)}, and ${describeRead(second)}, ${once}`;
 }
 
@@ -56,7 +57,8 @@ function explainStaleRead(
       const isBetween =
         overwrite.writes !== reader.needs && isAfter(reader, overwrite) && !overwrite.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(overwrite, writer))) continue;
-      const before = own.length === 0 ? 'no delete was called in time' : `${listOf(own)} had returned before`;
+      const before =
+        own.length === 0 ? 'no delete had started by then' : `${listOf(own)} had returned before`;
       return `${describeRead(reader)}, but ${describeWrite(overwrite)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
     }
   }
@@ -73,7 +75,7 @@ function explainBackInTime(readers: readonly Evidence[], writers: readonly Evide
       const isOlder = newer.length > 0 && newer.every((write) => own.every((old) => isAfter(write, old)));
       if (!isOlder) continue;
       const before = own.length === 0 ? 'which was true only before' : `written by ${listOf(own)} before`;
-      return `${describeRead(later)}, ${before} ${listOf(newer)}, but ${describeRead(earlier)}, and returned before the other was called: the value went back in time`;
+      return `${describeRead(later)}, ${before} ${listOf(newer)}, but ${describeRead(earlier)}, and that read returned before the other started: the later read is stale`;
     }
   }
   return undefined;

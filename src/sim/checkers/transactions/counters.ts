@@ -32,7 +32,7 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
       const least = countBelow(returns, operation.call);
       // Times are integers, and an increment called at the return time may have come first.
       const most = countBelow(calls, (operation.ret ?? Infinity) + 1) - own;
-      const name = `the counter ${quote(key)} was ${before}`;
+      const name = `the counter ${quote(key)} was read as ${before}`;
       if (before < least) {
         findings.add('acknowledgedWriteLost', `${name} after ${least} acknowledged increments`, operation);
       } else if (before > most) {
@@ -41,7 +41,7 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
     }
     checkOnce(key, readings, findings);
     checkRealTimeOrder(readings.map(toTimed), (stale, returnedBefore) => {
-      const reason = `the counter ${quote(key)} was already higher before it was called:`;
+      const reason = `the counter ${quote(key)} was already higher before this transaction started, as this operation shows:`;
       findings.add('realTimeOrder', reason, stale, returnedBefore);
     });
   }

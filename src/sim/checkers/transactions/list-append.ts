@@ -47,7 +47,11 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
         const appended = own.get(key) ?? [];
         const end = step.v.slice(step.v.length - appended.length);
         if (appended.some((element, i) => element !== end[i])) {
-          findings.add('readValue', `the list ${quote(key)} does not end with what it appended`, operation);
+          findings.add(
+            'readValue',
+            `the list ${quote(key)} does not end with the element that this transaction appended`,
+            operation,
+          );
         }
         list.reads.push({ operation, elements: step.v });
       }
@@ -71,7 +75,7 @@ function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): rea
     const isPrefix = differs < 0 && read !== longest;
     if (isPrefix || !checkElements(read, key, appends, findings) || differs < 0) continue;
     const [here, there] = [elements[differs], longest.elements[differs]].map(quote);
-    const reason = `in the list ${quote(key)} it read ${here} instead of ${there}:`;
+    const reason = `in the list ${quote(key)} this transaction read ${here}, where another read ${there}:`;
     findings.add('strictSerializability', reason, operation, longest.operation);
   }
   return findings.list.length === before ? longest.elements : undefined;
@@ -91,9 +95,14 @@ function checkElements(
     const what = `${quote(element)} in the list ${quote(key)}`;
     if (writer === undefined) findings.add('readValue', `no transaction appended ${what}`, operation);
     else if (writer.out.st === 'fail') {
-      findings.add('falseFailure', `it read ${what}, written by a failed transaction:`, operation, writer);
+      findings.add(
+        'falseFailure',
+        `this transaction read ${what}, written by a failed transaction:`,
+        operation,
+        writer,
+      );
     }
-    if (seen.has(element)) findings.add('appliedTwice', `it read ${what} twice`, operation);
+    if (seen.has(element)) findings.add('appliedTwice', `this transaction read ${what} twice`, operation);
     seen.add(element);
   }
   return findings.list.length === before;
@@ -114,7 +123,8 @@ function addDependencies(
   }
   for (const { operation, elements } of reads) {
     const [writer, next] = [writers[elements.length - 1], writers[elements.length]];
-    if (writer !== undefined) graph.depend('wr', writer, operation, `appended to ${name} what was read by`);
+    if (writer !== undefined)
+      graph.depend('wr', writer, operation, `appended an element to ${name} that was read by`);
     if (next !== undefined) graph.depend('rw', operation, next, readWithout(key));
   }
   const last = reads.filter(({ elements }) => elements.length === order.length);
@@ -143,14 +153,14 @@ function addUnread(
 }
 
 function readWithout(key: string): string {
-  return `read ${quote(key)} without the element of`;
+  return `read ${quote(key)} without the element appended by`;
 }
 
 function reportCycle(cycle: readonly Dependency[], findings: Findings): void {
   const kinds = cycle.map(({ kind }) => kind);
   const edges = cycle.map(({ why }, i) => `T${i + 1} ${why} T${i + 1 < cycle.length ? i + 2 : 1}`);
   const others = cycle.slice(1).map((_, i) => `T${i + 2}`);
-  const reason = `it is T1 of a cycle, ${anomalyOf(kinds)}: ${edges.join(', ')}; ${others.join(', ')}:`;
+  const reason = `this transaction (T1) is part of a dependency cycle, ${anomalyOf(kinds)}: ${edges.join(', ')}; ${others.join(', ')}:`;
   findings.add('strictSerializability', reason, ...cycle.map(({ from }) => from));
 }
 

@@ -49,7 +49,11 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
           findings.add('appliedTwice', `a member of the set ${quote(key)} appears twice`, operation);
         }
         if (!added.every((member) => step.v?.includes(member))) {
-          findings.add('readValue', `the set ${quote(key)} lacks what it added`, operation);
+          findings.add(
+            'readValue',
+            `the set ${quote(key)} lacks the member that this transaction added`,
+            operation,
+          );
         }
       }
     }
@@ -67,7 +71,12 @@ function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidenc
     const what = `${quote(member)} in the set ${quote(key)}`;
     if (writer === undefined) findings.add('readValue', `no transaction added ${what}`, operation);
     else if (writer.out.st === 'fail') {
-      findings.add('falseFailure', `it read ${what}, written by a failed transaction:`, operation, writer);
+      findings.add(
+        'falseFailure',
+        `this transaction read ${what}, written by a failed transaction:`,
+        operation,
+        writer,
+      );
     }
   }
 }
@@ -80,7 +89,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     const smaller = bySize[i - 1];
     const missing = [...(smaller?.members ?? [])].find((member) => !members.has(member));
     if (smaller !== undefined && missing !== undefined) {
-      const reason = `its read of the set ${quote(key)} lacks ${quote(missing)}, which is in a read that is no larger:`;
+      const reason = `this read of the set ${quote(key)} lacks ${quote(missing)}, although a read with no more members contains it:`;
       findings.add('strictSerializability', reason, operation, smaller.operation);
       return;
     }
@@ -91,7 +100,11 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   for (const [member, operation] of adds) {
     const size = sizes.get(member) ?? Infinity;
     if ((sizeOf.get(operation) ?? size) !== size) {
-      findings.add('tornTransaction', `its additions to ${quote(key)} did not appear atomically`, operation);
+      findings.add(
+        'tornTransaction',
+        `this transaction's additions to ${quote(key)} did not appear atomically`,
+        operation,
+      );
     }
     sizeOf.set(operation, size);
     // The add goes between the first read that contains it and the previous read. The order of several adds
@@ -100,10 +113,10 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     if (sizeOf.get(returnedBefore) === Infinity) {
-      const reason = `its addition to the set ${quote(key)} is missing from a later read:`;
+      const reason = `this transaction's addition to the set ${quote(key)} is missing from a later read:`;
       findings.add('acknowledgedWriteLost', reason, returnedBefore, stale);
     } else {
-      const reason = `the set ${quote(key)} already had more members before it was called:`;
+      const reason = `the set ${quote(key)} already had more members before this transaction started:`;
       findings.add('realTimeOrder', reason, stale, returnedBefore);
     }
   });

@@ -447,7 +447,11 @@ export class Machine {
     if (this.node?.raft !== undefined) {
       this.wasMember = true;
       if (this.isWiped)
-        this.context.violations.add('identity', this.name, 'takes part again after its disk was wiped');
+        this.context.violations.add(
+          'identity',
+          this.name,
+          'rejoined the cluster although its disk was wiped',
+        );
     }
     if (this.process?.doomed === true && this.midwayCrash !== undefined) this.crashNow(this.midwayCrash);
   }
@@ -468,7 +472,12 @@ export class Machine {
   /** Restarts the machine with software that supports levels up to `formatLevelMax`. */
   replaceSoftware(formatLevelMax: number, downMs: number): void {
     this.software = softwareOf(formatLevelMax);
-    this.context.log(this.name, 'world', `gets software for format level ${formatLevelMax}`, {});
+    this.context.log(
+      this.name,
+      'world',
+      `switches to a version that supports format level ${formatLevelMax}`,
+      {},
+    );
     if (this.isUp) this.restart(downMs);
     else this.startIn(downMs);
   }

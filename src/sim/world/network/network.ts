@@ -284,7 +284,7 @@ class NodeNetwork implements Network {
     const before = this.dialings.get(peerId);
     if (before?.address === address) return;
     this.stopDialing(peerId);
-    if (before?.link !== undefined) this.close(before.link, 'the peer is somewhere else');
+    if (before?.link !== undefined) this.close(before.link, 'the peer is not at this address');
     const dialing: Dialing = { address, failures: 0, link: undefined, stopped: false };
     this.dialings.set(peerId, dialing);
     this.tryToConnect(peerId, dialing, 0);
