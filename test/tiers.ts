@@ -34,6 +34,7 @@ export const slowFiles: readonly string[] = [
   'test/client/watch-bugs.test.ts',
   'test/client/watch.test.ts',
   'test/compat/legacy-reader.test.ts',
+  'test/docs/api.test.ts',
   'test/exhaustiveness.test.ts',
   'test/mutants/hunt.test.ts',
   'test/server/anonymous-leases.test.ts',

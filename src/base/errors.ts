@@ -6,7 +6,10 @@
  * server is passed through unchanged and is not retried.
  */
 export const errorCodes = {
-  /** The client found no reachable node, leader or quorum before the deadline. */
+  /**
+   * The client found no reachable node, leader or quorum before the deadline. The message has the reason for
+   * each address.
+   */
   UNAVAILABLE: { retryable: true },
   /**
    * The call did not finish within `timeoutMs`. For a write, `outcome` says whether it may have been applied.
@@ -16,44 +19,64 @@ export const errorCodes = {
   ABORTED: { retryable: false },
   /** The client was closed before or during the call. */
   CLOSED: { retryable: false },
-  /** The node reached its limit of queued requests and did not execute this one. Retry after a delay. */
+  /**
+   * The client or the node reached a load limit and did not execute the request. Retry after a delay, or
+   * reduce concurrency.
+   */
   OVERLOADED: { retryable: true },
   /** The node is not the leader. The client handles this by retrying on the leader. */
   NOT_LEADER: { retryable: true },
-  /** A condition (`ifRevision`, `ifAbsent`) failed. Nothing was changed. */
+  /**
+   * A condition failed, and nothing was changed. After `ifRevision` or `ifAbsent`, the error is a
+   * `ConflictError` with the entry in `current`. After `transact` (every attempt conflicted) or `undo` (a key
+   * was written since), `details.changed` lists the keys.
+   */
   CONFLICT: { retryable: false },
   /** An argument is invalid. The message names it and says why. */
   INVALID_ARGUMENT: { retryable: false },
-  /** A stored value cannot be decoded or does not match its collection's schema. */
+  /**
+   * A stored value cannot be decoded or does not match its collection's schema. `details.issues` lists the
+   * fields.
+   */
   INVALID_VALUE: { retryable: false },
   /** A key, value, command or range exceeds its size limit. The message names the limit. */
   TOO_LARGE: { retryable: false },
   /** The log or the disk has reached its quota. Reads, deletes and replication still work. */
   NO_SPACE: { retryable: true },
   /**
-   * The client's session is unknown or has expired, so the cluster cannot determine whether the write was
-   * already applied.
+   * The client's session is unknown or has expired, for example after a minute without a connection, so the
+   * cluster cannot determine whether the write was already applied. Read the key to check.
    */
   SESSION_EXPIRED: { retryable: false },
   /**
    * The request is a late duplicate of a write that the client has already acknowledged. It is not executed.
    */
   STALE: { retryable: false },
-  /** The cluster has reached its limit of sessions, or the session its limit of outstanding requests. */
+  /**
+   * The cluster has reached its limit of sessions, or the session its limit of outstanding requests. Share
+   * one client among the calls of a process.
+   */
   SESSION_LIMIT: { retryable: true },
-  /** The lease has expired, was revoked or was never granted. Any keys attached to it have been deleted. */
+  /**
+   * The lease has expired, was revoked or was never granted. Any keys attached to it have been deleted.
+   * `keepAlive` registers again automatically.
+   */
   LEASE_NOT_FOUND: { retryable: false },
-  /** The cluster has reached its limit of leases, or the lease its limit of keys. */
+  /** The cluster has reached its limit of leases or of their total size, or the lease its limit of keys. */
   LEASE_LIMIT: { retryable: true },
   /**
    * The fencing check failed: the caller no longer holds the lock that guards the write. Nothing was changed.
+   * Stop the work that the lock protected. `details.token` is the current holder's fencing token.
    */
   GUARD_FAILED: { retryable: false },
-  /** The function passed to `withLock` returned, but the lock was lost while it ran. */
+  /**
+   * The function passed to `withLock` returned, but the lock was lost while it ran; `cause` says how. Check
+   * the effects that were not guarded.
+   */
   LOCK_LOST: { retryable: false },
   /**
-   * The session or lease belongs to another user, or the nodes no longer accept this client. This attempt
-   * changed nothing.
+   * The session or lease belongs to another user, or the nodes no longer accept this client's certificate.
+   * This attempt changed nothing; check `outcome` for earlier ones.
    */
   DENIED: { retryable: false },
   /** The requested revision has been compacted. The message names the oldest revision still available. */
@@ -74,7 +97,10 @@ export const errorCodes = {
    * corrupt and is not repaired: upgrade kvorum to read it.
    */
   FORMAT: { retryable: false },
-  /** The cluster, node or data directory is not the expected one. */
+  /**
+   * The cluster, node or data directory is not the expected one. `connect` reports this as `UNAVAILABLE`,
+   * with what it found at each address.
+   */
   IDENTITY: { retryable: false },
   /** A kvorum file is corrupt or has a newer format. The message names the file and offset. */
   CORRUPT: { retryable: false },
@@ -82,9 +108,9 @@ export const errorCodes = {
   DIVERGED: { retryable: false },
   /** A file operation failed. The message names the file, offset and errno. */
   DISK: { retryable: false },
-  /** The configuration file, a flag or an environment variable is invalid. */
+  /** The cluster file, a flag, an environment variable or a TLS file is invalid. The message says which. */
   CONFIG: { retryable: false },
-  /** A bug in kvorum. */
+  /** A bug in kvorum. Please report it. */
   INTERNAL: { retryable: false },
 } as const satisfies Record<string, { retryable: boolean }>;
 

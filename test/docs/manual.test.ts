@@ -1,11 +1,9 @@
 // Checks the structure of the manual: its links and its index.
 
 import { readdirSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { brokenLinksOf, linksOf } from './links.js';
-
-const root = fileURLToPath(new URL('../..', import.meta.url));
+import { root } from './markdown.js';
 
 function pagesIn(directory: string): string[] {
   return readdirSync(`${root}/${directory}`, { recursive: true, encoding: 'utf8' })

@@ -254,16 +254,6 @@ describe('the Prometheus output', () => {
 describe('the metrics page', () => {
   const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
 
-  it('lists the declared metrics in order', () => {
-    const rows = Object.entries(metrics).map(([name, metric]) => {
-      const label = 'labelName' in metric ? `\`${metric.labelName}\`` : '';
-      const unit = metric.unit === '1' ? '' : metric.unit;
-      return `| \`${name}\` | ${metric.type} | ${unit} | ${label} | ${metric.help} | ${metric.from} |`;
-    });
-    const table = page.slice(page.indexOf('| metric |')).split('\n\n')[0] ?? '';
-    expect(table.trimEnd().split('\n').slice(2)).toEqual(rows);
-  });
-
   it('names only process metrics that exist', async () => {
     const text = await metricsOf({}).text();
     const named = [...page.matchAll(/`((?:process|nodejs)_\w+)`/g)].map(([, name]) => name ?? '');

@@ -1,26 +1,18 @@
-// Generates the reference sections of docs/guides/command-line.md from the CLI, and compares them with the page.
-// Vitest's `--update` rewrites them. The rest of the page is written by hand.
+// Generates the command reference from the CLI.
 
 import type { Argument, Command, Option } from 'commander';
-import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { test } from 'vitest';
 import { loadCommandName } from '../../src/cli/chaos/processes.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
+import { code, escaped, expectSections, table } from './markdown.js';
 
-const path = new URL('../../docs/guides/command-line.md', import.meta.url).pathname;
 const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== loadCommandName);
 /** The options of every command that talks to a cluster: `status` has no others. */
 const shared =
   commands.find((command) => nameOf(command) === 'status')?.options.filter((option) => !option.hidden) ?? [];
 const isShared = (option: Option): boolean =>
   shared.some(({ flags, description }) => option.flags === flags && option.description === description);
-
-const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
-  [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
-
-/** Escapes text for Markdown. */
-const message = (text: string): string => text.replace(/[\\|<>*_]/g, '\\$&');
 
 function optionRow({
   flags,
@@ -32,24 +24,24 @@ function optionRow({
   const choices = argChoices === undefined ? '' : `: ${argChoices.join(', ')}`;
   const preset: unknown = defaultValueDescription ?? defaultValue;
   const shown = preset === undefined || typeof preset === 'boolean' ? '' : `\`${String(preset)}\``;
-  return [`\`${flags}\``, message(description + choices), shown];
+  return [`\`${flags}\``, escaped(description + choices), shown];
 }
 
 function argumentRow(argument: Argument): string[] {
   const name = argument.required ? `<${argument.name()}>` : `[${argument.name()}]`;
-  return [`\`${name}\``, message(argument.description), ''];
+  return [`\`${name}\``, escaped(argument.description), ''];
 }
 
 const optionHead = ['option', 'description', 'default'];
 
-function commandLines(command: Command): string {
+function commandSection(command: Command): string {
   const names = command.registeredArguments.map((argument) => argumentRow(argument)[0]?.replaceAll('`', ''));
   const options = command.options.filter((option) => !option.hidden);
   const own = options.filter((option) => !isShared(option));
   const rows = [...command.registeredArguments.map(argumentRow), ...own.map(optionRow)];
   const talks = own.length < options.length ? ' Also takes the shared options.' : '';
   const head = `### \`kvorum ${[nameOf(command), ...names].join(' ')}\``;
-  const [first = '', ...rest] = message(command.description());
+  const [first = '', ...rest] = escaped(command.description());
   const aliases = command
     .aliases()
     .map((alias) => ` Alias: \`${alias}\`.`)
@@ -67,28 +59,26 @@ function variableRows(): string[][] {
       uses.set(envVar, { option, of: [...of, `\`${nameOf(command)}\``] });
     }
   }
-  return [...uses].map(([name, { option, of }]) => [`\`${name}\``, `\`${option}\` of ${of.join(', ')}`]);
+  const isSharedVariable = (name: string): boolean => shared.some(({ envVar }) => envVar === name);
+  return [...uses].map(([name, { option, of }]) => [
+    code(name),
+    isSharedVariable(name) ? `the shared option ${code(option)}` : `${code(option)} of ${of.join(', ')}`,
+  ]);
 }
 
 const sections: Readonly<Record<string, string>> = {
-  'Shared options': table(optionHead, shared.map(optionRow)),
-  Commands: commands.map(commandLines).join('\n\n'),
-  'Exit codes': table(
+  options: table(optionHead, shared.map(optionRow)),
+  commands: commands.map(commandSection).join('\n\n'),
+  'exit codes': table(
     ['code', 'meaning'],
     (Object.keys(exitCodes) as ExitKind[]).map((kind) => [
       String(exitCodes[kind]),
       exitCodeDescriptions[kind],
     ]),
   ),
-  'Environment variables': table(['variable', 'instead of'], variableRows()),
+  variables: table(['variable', 'instead of'], variableRows()),
 };
 
-test('the reference sections of docs/guides/command-line.md match the CLI', async () => {
-  let page = readFileSync(path, 'utf8');
-  for (const [heading, list] of Object.entries(sections)) {
-    const pattern = new RegExp(`(\\n## ${heading}\\n(?:(?!\\n## )[^])*?<!-- list -->)[^]*?(<!-- end -->)`);
-    expect(page, `a section "${heading}" with a list`).toMatch(pattern);
-    page = page.replace(pattern, (_all, before: string, after: string) => `${before}\n\n${list}\n\n${after}`);
-  }
-  await expect(page).toMatchFileSnapshot(path);
+test('the command reference matches the CLI', async () => {
+  await expectSections('reference/cli.md', sections);
 });

@@ -1,0 +1,38 @@
+// Generates one API page for each entry point in package.json, and their list in the index.
+
+import { expect, test } from 'vitest';
+import { optionNames } from '../../src/client/options.js';
+import { apiPageOf, entryPoints } from './api.js';
+import { code, expectSections, root } from './markdown.js';
+
+const pages = entryPoints.map((entry) => ({ ...entry, text: apiPageOf(entry) }));
+
+test.each(pages)('the API page of $name matches its declarations', async ({ page, text }) => {
+  await expect(text).toMatchFileSnapshot(
+    `${root}docs/reference/${page}`,
+    'run `npm run docs` to update the page',
+  );
+});
+
+test('the index links the API page of every entry point', async () => {
+  const links = pages.map(({ name, page }) => `[${code(name)}](reference/${page})`);
+  await expectSections('README.md', { api: `The API, by entry point: ${links.join(', ')}.` });
+});
+
+test('the API pages cover every option that the client accepts, and nested interfaces', () => {
+  const text = pages.map((page) => page.text).join('');
+  expect(
+    Object.values(optionNames)
+      .flat()
+      .filter((name) => !new RegExp(`\\b${name}(\\??\` \\||\\?:)`).test(text)),
+  ).toEqual([]);
+  for (const heading of [
+    'Members.promote',
+    'Queue.take',
+    'Locks.barrier',
+    'WatchPosition',
+    'RunningServer.stop',
+  ])
+    expect(text).toContain(`# ${heading}\n`);
+  expect(text).not.toContain('snapshotBytes');
+});

@@ -1,0 +1,72 @@
+// Generates the reference pages for settings, metrics, error codes and log events from their declarations.
+
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { errorCodes } from '../../src/base/errors.js';
+import type { Setting } from '../../src/base/settings.js';
+import { nodeSettings } from '../../src/server/config/node-config.js';
+import { metrics } from '../../src/server/observability/metrics.js';
+import { logEventRows } from './log-events.js';
+import { code, expectSections, root, table } from './markdown.js';
+
+function formatNumber(value: number, unit: Setting['unit']): string {
+  if (unit === 'ms') return `${value.toLocaleString('en')} ms`;
+  if (unit === 'count') return value.toLocaleString('en');
+  const units = ['bytes', 'KiB', 'MiB', 'GiB'];
+  let power = 0;
+  let rest = value;
+  for (; rest > 0 && power < units.length - 1 && rest % 1_024 === 0; power++) rest /= 1_024;
+  return `${rest.toLocaleString('en')} ${units[power] ?? ''}`;
+}
+
+function settingRow(name: string, { default: preset, min, max, unit, words }: Setting): string[] {
+  const lowest = formatNumber(min, unit);
+  const bounds =
+    max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;
+  return [code(name), formatNumber(preset, unit), bounds, words];
+}
+
+test('the settings page matches the declared settings', async () => {
+  const rows = Object.entries(nodeSettings).flatMap(([group, settings]) =>
+    Object.entries<Setting>(settings).map(([name, setting]) => settingRow(`${group}.${name}`, setting)),
+  );
+  await expectSections('reference/settings.md', {
+    settings: table(['setting', 'default', 'bounds', 'description'], rows),
+  });
+});
+
+test('the metrics page matches the declared metrics', async () => {
+  const rows = Object.entries(metrics).map(([name, metric]) => [
+    code(name),
+    metric.type,
+    'labelName' in metric ? code(metric.labelName) : '',
+    metric.help,
+  ]);
+  await expectSections('reference/metrics.md', {
+    metrics: table(['metric', 'type', 'label', 'description'], rows),
+  });
+});
+
+test('the errors page matches the declared error codes and their doc comments', async () => {
+  const source = readFileSync(`${root}src/base/errors.ts`, 'utf8');
+  const comments = new Map(
+    [...source.matchAll(/^ {2}\/\*\*((?:(?!\*\/)[^])*)\*\/\n {2}([A-Z_]+):/gm)].map(([, text = '', name]) => [
+      name,
+      text.replace(/\s*\n\s*\*?/g, '').trim(),
+    ]),
+  );
+  const rows = Object.entries(errorCodes)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, { retryable }]) => [
+      code(name),
+      retryable ? 'yes' : 'no',
+      comments.get(name) ?? expect.unreachable(`${name} has no doc comment`),
+    ]);
+  await expectSections('reference/errors.md', { codes: table(['code', 'retryable', 'meaning'], rows) });
+});
+
+test('the log events page matches the declared events', async () => {
+  await expectSections('reference/log-events.md', {
+    events: table(['event', 'level', 'message', 'fields'], logEventRows()),
+  });
+});
