@@ -193,7 +193,7 @@ export class Listener {
       return rejectConnection(
         duplex,
         403,
-        `this path is for a ${kind}, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.as}`}`,
+        `this path is only for a ${kind} connection, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.as}`}`,
       );
     }
     this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {

@@ -138,7 +138,7 @@ export class WebSocketNetwork implements Network {
     this.dialers.delete(peerId);
     dialer.stop();
     for (const [id, owner] of this.dialedBy) {
-      if (owner === dialer) this.close(id, 'not needed any more');
+      if (owner === dialer) this.close(id, 'the connection is no longer needed');
     }
   }
 
@@ -254,7 +254,7 @@ export class WebSocketNetwork implements Network {
     const link = this.links.get(id);
     if (link === undefined) return;
     this.forget(link);
-    link.close('replaced by a newer one');
+    link.close('replaced by a newer connection');
     this.currentHandler().onClosed(id);
   }
 
@@ -333,7 +333,7 @@ export class WebSocketNetwork implements Network {
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
     const closed = this.listener.close();
-    for (const id of [...this.links.keys()]) this.close(id, 'the node stops');
+    for (const id of [...this.links.keys()]) this.close(id, 'the node is stopping');
     const timer = setTimeout(() => {
       for (const webSocket of this.webSockets) webSocket.terminate();
       this.listener.destroyConnections();

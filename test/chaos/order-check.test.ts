@@ -67,7 +67,7 @@ describe('the order check', () => {
     const seen = { left: [20, 20, 20, 20], orders: 1 };
     const [problem] = checkOrders([record('look', 'done', { seen })], shelves());
     expect(problem).toBe(
-      'c1 read at 5 ms: 20, 20, 20, 20 in stock and 1 ordered: the total is 81, expected 80',
+      'c1 read at 5 ms: 20, 20, 20, 20 items in stock and 1 ordered: the total is 81, expected 80',
     );
     expect(checkOrders([record('look', 'done', { seen })], undefined)).toHaveLength(1);
   });

@@ -123,7 +123,7 @@ describe('a verdict', () => {
     expect(named(verdictOf({ leased }), 'violated')).toEqual(['leases']);
     expect(named(verdictOf({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
     const unread = verdictOf({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
-    expect(unread?.words).toMatch(/^1 lease with keys, .* the final read failed$/);
+    expect(unread?.words).toMatch(/^1 lease with attached keys; .* the final read failed$/);
   });
 
   test('a write applied twice is found by key versions and by the revision count', () => {

@@ -43,7 +43,7 @@ describe('ranking backups', () => {
   test('explains the ranking, and which writes may be missing or unacknowledged', () => {
     const n1 = of('n1', { source: 'folder', term: 4, index: 125, commitIndex: 120 });
     const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
-    expect(lines).toContain('n1 is the most up to date: up to entry 125 of term 4');
+    expect(lines).toContain('n1 is the most up to date (log index 125, term 4');
     expect(lines).toContain('Log entries after index 120 may be uncommitted');
     expect(metadataLines(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
       /2 h ago[^]*the last 5 entries may be uncommitted/,

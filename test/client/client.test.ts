@@ -119,7 +119,12 @@ describe('arguments are checked before anything is sent', () => {
       'INVALID_ARGUMENT',
       /key contains an unpaired surrogate/,
     ],
-    ['lone surrogate in a value', (c) => c.put('k', '\udc00'), 'INVALID_ARGUMENT', /value contains half/],
+    [
+      'lone surrogate in a value',
+      (c) => c.put('k', '\udc00'),
+      'INVALID_ARGUMENT',
+      /value contains an unpaired surrogate/,
+    ],
     ['no value', (c) => c.put('k', 5 as never), 'INVALID_ARGUMENT', /value must be a string or a Uint8Array/],
     ['large value', (c) => c.put('k', new Uint8Array(1_048_577)), 'TOO_LARGE', /value has 1048577.*1048576/],
     ['negative ifRevision', (c) => c.put('k', 'v', { ifRevision: -1 }), 'INVALID_ARGUMENT', /ifRevision.*-1/],
@@ -198,7 +203,9 @@ describe('arguments are checked before anything is sent', () => {
     }
     expect(endpointsOf(endpoints, true)).toEqual({ endpoints, isSecure: true });
     expect(() => endpointsOf(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* but tls is given/);
-    expect(() => endpointsOf(['wss://a:1', 'ws://b:1'], false)).toThrow(/^endpoints\[1\] .* another one/);
+    expect(() => endpointsOf(['wss://a:1', 'ws://b:1'], false)).toThrow(
+      /^endpoints\[1\] .* another endpoint/,
+    );
     const wrong = [
       'localhost',
       'localhost:0',

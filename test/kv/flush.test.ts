@@ -313,7 +313,7 @@ describe('memtables', () => {
     layers.closeHold(before);
     expect(layers.pinnedCount).toBe(0);
     layers.closeHold(after);
-    expect(() => layers.closeHold(after)).toThrow(/not open/);
+    expect(() => layers.closeHold(after)).toThrow(/already released/);
   });
 
   it('return the latest version when several are pinned', () => {

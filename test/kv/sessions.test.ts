@@ -326,6 +326,6 @@ describe('session records', () => {
     expect(() => decode(record.subarray(0, 20))).toThrow(/20 bytes/);
     const unknown = new Uint8Array(record);
     unknown[31] = 9;
-    expect(() => decode(unknown)).toThrow(/unknown outcome/);
+    expect(() => decode(unknown)).toThrow(/unknown write outcome/);
   });
 });

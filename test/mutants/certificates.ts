@@ -126,8 +126,8 @@ export const certificateMutants: readonly Mutant[] = [
     edits: [
       {
         file: security,
-        find: 'one`);\n    if (socket.isSessionReused())',
-        replace: 'one`);\n    if (false)',
+        find: 'certificate`);\n    if (socket.isSessionReused())',
+        replace: 'certificate`);\n    if (false)',
       },
     ],
   },

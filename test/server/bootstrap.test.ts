@@ -223,7 +223,7 @@ describe('identity', () => {
       formation,
       hello('n2', { instanceId: 'd'.repeat(32) }),
       'otherData',
-      /other data/,
+      /different data directory/,
     ],
     ['a stranger while forming', undefined, hello('n9'), 'IDENTITY', /not in the cluster file/],
     [

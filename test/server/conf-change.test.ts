@@ -92,7 +92,9 @@ describe('a node that joins', () => {
     const usedTokens = Array.from({ length: fieldLimits.usedTokensMax }, (_, i) => {
       return { tokenId: (i + 1).toString(16).padStart(16, '0'), nodeId: 'n9', expiresMs: 2_000 };
     });
-    expect(refusalOf({ ...three, usedTokens }, joining('n4'))).toMatch(/^OVERLOADED: 256 tokens were used/);
+    expect(refusalOf({ ...three, usedTokens }, joining('n4'))).toMatch(
+      /^OVERLOADED: 256 join tokens were used/,
+    );
   });
 
   test('never gets the id of a removed member', () => {

@@ -384,7 +384,7 @@ describe('closing a connection or a stream from the client', () => {
     }
     world.turns();
     expect([world.take(1), world.take(2), a.asked, c.asked]).toEqual([[], [], 0, 0]);
-    world.clients.closeAll('the node stops');
+    world.clients.closeAll('the node is stopping');
     expect([a, b, c, d].map(({ closed }) => closed)).toEqual([1, 1, 1, 1]);
     expect(world.streams.count).toBe(0);
   });

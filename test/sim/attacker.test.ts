@@ -80,8 +80,8 @@ describe('a node contacted by an attacker', () => {
     expect(found).toEqual([
       expect.stringContaining("the cluster's id"),
       expect.stringContaining('the instance id of n2'),
-      expect.stringContaining('a term'),
-      expect.stringContaining('it sent a proof'),
+      expect.stringContaining('its Raft term'),
+      expect.stringContaining('the node sent a proof'),
     ]);
   });
 });

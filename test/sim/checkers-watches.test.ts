@@ -170,7 +170,9 @@ describe('the checker reports a watch that', () => {
     const state = [put(3, 'b', 2, 2)];
     const [one, two] = all as [WatchNote, WatchNote];
     expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*unnecessarily/);
-    expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(/no reason/);
+    expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(
+      /unnecessarily/,
+    );
     expect(foundAfter([one, given(entries(4, []), 3)])).toMatch(/entry 1 at revision 4 is nothing, not b/);
     expect(foundAfter([one, given(entries(4, [...state, put(5, 'a')]), 3)])).toMatch(/entry 1|entry 2/);
     expect(foundAfter([one, given(entries(4, state, { isFirst: false }), 3)])).toMatch(/that never began/);
@@ -178,14 +180,16 @@ describe('the checker reports a watch that', () => {
 
   it('starts before a revision that was known when it was opened', () => {
     const late = life([{ kind: 'began', revision: 3 }], { place: undefined, openedUs: 3 });
-    expect(foundIn([late], { from: 'now' }).join()).toMatch(/starts after revision 3, although 4 was known/);
+    expect(foundIn([late], { from: 'now' }).join()).toMatch(
+      /starts after revision 3, although revision 4 was acknowledged/,
+    );
     expect(foundIn([{ ...late, openedUs: 1 }], { from: 'now' })).toEqual([]);
   });
 
   it('resumes in another process at the wrong position', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
     const found = foundIn([first, life(all.slice(3), { place: { revision: 3 } })]).join();
-    expect(found).toMatch(/process 2 .*resumes after revision 3.*next unread event is revision 3, key a/);
+    expect(found).toMatch(/process 2\).*resumes after revision 3.*next unread event is revision 3, key a/);
   });
 
   it('ends, or receives a message that its client rejects', () => {

@@ -141,7 +141,7 @@ describe('the response of an API', () => {
     await until(() => seen.length === 1 && node.network.strangers === 0, 'the close');
   });
 
-  it.each(['the caller disconnects', 'the node stops'])('is aborted when %s', async (how) => {
+  it.each(['the caller disconnects', 'the node is stopping'])('is aborted when %s', async (how) => {
     async function* waiting({ signal }: ApiRequest): AsyncGenerator<string> {
       yield 'first';
       if (!signal.aborted) await once(signal, 'abort');
@@ -152,9 +152,9 @@ describe('the response of an API', () => {
     const { node, seen, send } = await start(handler);
     const { socket, text, isClosed } = await send('GET /api HTTP/1.1');
     await until(() => text().includes('first'), 'the first part');
-    if (how === 'the node stops') await node.network.stop();
+    if (how === 'the node is stopping') await node.network.stop();
     else socket.destroy();
     await until(() => seen[0]?.signal.aborted === true && isClosed(), 'the abort');
-    expect(text().includes('last')).toBe(how === 'the node stops');
+    expect(text().includes('last')).toBe(how === 'the node is stopping');
   });
 });

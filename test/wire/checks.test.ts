@@ -99,7 +99,7 @@ describe.each(cases)('$name', ({ check, good, bad }) => {
     for (const value of bad) {
       const error = errorOf(() => check(value));
       expect(error?.code, String(value)).toBe('PROTOCOL');
-      expect(error?.message).toMatch(/^position 1 \(field\) must be .+, not .+$/);
+      expect(error?.message).toMatch(/^field 1 \(field\) must be .+, not .+$/);
       expect(error?.details).toEqual({ position: 1, field: 'field' });
     }
   });

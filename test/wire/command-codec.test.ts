@@ -66,7 +66,7 @@ describe('commands by slot', () => {
       decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })),
     );
     expect(error?.code).toBe('PROTOCOL');
-    expect(error?.message).toContain('by slot must be an integer 2 ..');
+    expect(error?.message).toContain('sequence number must be an integer 2 ..');
   });
 
   it('reject numbers that would not round-trip', () => {

@@ -140,7 +140,7 @@ describe.each(protocols)('$name frames', (protocol) => {
         const refused = frames.findIndex((frame) => !isHello(frame));
         const error = errorOf(() => protocol.decode(packValue(frames)));
         if (refused < 0) expect(error).toBeUndefined();
-        else expect(error?.message).toMatch(new RegExp(`frame ${refused}: .* must have .*\\d+ positions`));
+        else expect(error?.message).toMatch(new RegExp(`frame ${refused}: .* must have .*\\d+ fields`));
       }),
       { numRuns: iterations(200) },
     );
@@ -212,7 +212,7 @@ describe('a hello', () => {
       const wrong = positions.map((value, position) => (position === at ? -0.5 : value));
       const error = errorOf(() => decode(packValue([wrong])));
       expect(error?.code).toBe('PROTOCOL');
-      expect(error?.message).toMatch(new RegExp(`frame 0: position ${at} \\(\\w+\\) must be`));
+      expect(error?.message).toMatch(new RegExp(`frame 0: field ${at} \\(\\w+\\) must be`));
     }
   });
 

@@ -83,7 +83,7 @@ describe('a chunk', () => {
     expect(decodePeerFrames(encodePeerFrames([most]))).toHaveLength(1);
     const more = chunkOf([...most.records, record('V/12345678abcd')]);
     const error = errorOf(() => decodePeerFrames(encodePeerFrames([more])));
-    expect(error?.message).toContain('position 4 (records)');
+    expect(error?.message).toContain('field 4 (records)');
   });
 
   it.each<[string, number, WireValue, string]>([
@@ -102,7 +102,7 @@ describe('a chunk', () => {
     frame[position] = odd;
     const error = errorOf(() => decodePeerFrames(packValue([frame])));
     expect(error?.code).toBe('PROTOCOL');
-    expect(error?.message).toContain(`position`);
+    expect(error?.message).toMatch(/field \d+ \(/);
     expect(error?.message).toContain(`(${field}`);
   });
 });

@@ -626,5 +626,5 @@ function tooLargeError(request: EngineRequest): KvorumError | undefined {
 
 /** The node at the other end of a connection that is ready. */
 function nodeOf({ nodeId, address }: Connection): ConnectedNode {
-  return { id: defined(nodeId, 'the node of a connection that is ready'), address };
+  return { id: defined(nodeId, 'the node ID of a ready connection'), address };
 }

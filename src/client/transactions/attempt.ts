@@ -427,7 +427,7 @@ function isTransient(error: unknown): error is KvorumError {
 
 function unawaitedError(): KvorumError {
   const message =
-    'transact: the function returned while it was still reading or writing; await every call that uses its scope; nothing was changed';
+    'transact: the callback returned while reads or writes were pending; await every call on its tx argument; nothing was changed';
   return new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'transact' } });
 }
 
@@ -437,7 +437,7 @@ function unmetError(): KvorumError {
 }
 
 function scopeClosedError(): KvorumError {
-  return check.invalid('the function of this transaction has returned; await every call that uses its scope');
+  return check.invalid('the transact callback has already returned; await every call on its tx argument');
 }
 
 /** An entry that the transaction will write: it has no revision yet. */
