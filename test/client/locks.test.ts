@@ -289,7 +289,7 @@ describe('a lock', () => {
         return range(options);
       });
       const { code, message } = await errorOf(kv.put('state', '', { guard: old }));
-      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('nobody holds')]);
+      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('no longer held')]);
     }));
 
   test('does not interfere with one whose name begins with its name, nor with keys there', () =>

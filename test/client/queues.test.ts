@@ -126,7 +126,7 @@ describe('a queue', () => {
       await lost.giveBack();
       await queue.take();
       const { code, message } = await errorOf(lost.done());
-      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('nobody holds')]);
+      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('no longer held')]);
     }));
 });
 
