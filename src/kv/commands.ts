@@ -97,6 +97,10 @@ export interface PutOperation {
   readonly condition?: Condition;
   /** The key is deleted when this lease ends. If absent, the key is detached from any lease it had. */
   readonly leaseId?: LeaseId;
+  /** Writes the key's current value again; `value` must be empty. INVALID_ARGUMENT if the key is missing. */
+  readonly keepValue?: true;
+  /** Leaves the key on its current lease; `leaseId` must be absent. INVALID_ARGUMENT if the key is missing. */
+  readonly keepLease?: true;
 }
 
 export interface DeleteOperation {
@@ -110,6 +114,11 @@ export interface DeleteRangeOperation {
   readonly kind: 'deleteRange';
   readonly start: ByteString;
   readonly end: ByteString | undefined;
+  /**
+   * Applies `kvLimits.bulkDeleteKeysMax` and `bulkDeleteBytesMax` instead of the limits of one command. The
+   * bulk deletes of a transaction share these limits.
+   */
+  readonly bulk?: true;
 }
 
 /** Keys from `start` (inclusive) to `end` (exclusive; `undefined`: to the last key). */
@@ -187,6 +196,16 @@ export interface PutStampedStep {
   readonly leaseId?: LeaseId;
 }
 
+/**
+ * Rejects the whole transaction with COMPACTED or FUTURE_REVISION unless the revision could be read before
+ * the transaction. The sender reads that revision from history afterwards. The step has no result.
+ */
+export interface ReadableStep {
+  readonly kind: 'readable';
+  /** 1 or more. */
+  readonly revision: Revision;
+}
+
 /** A put or delete in a transaction has no condition of its own. Use the transaction's compares. */
 export type TransactionStep =
   | PutOperation
@@ -196,6 +215,7 @@ export type TransactionStep =
   | RangeStep
   | MutateStep
   | PutStampedStep
+  | ReadableStep
   | TransactionOperation;
 
 /**
@@ -218,6 +238,19 @@ export interface CloseSessionOperation {
 export interface CompactOperation {
   readonly kind: 'compact';
   readonly revision: Revision;
+  /**
+   * Keeps the changes of `revision` itself, with the values that they replaced, so that a watch can start
+   * there. The result's count is then 1 if the compacted revision rose, and 0 otherwise.
+   */
+  readonly keepsChanges?: true;
+}
+
+/**
+ * Turns revision 0 into an empty revision 1, and has no effect at any other revision. etcd clients read
+ * revision 0 as "the latest", so it cannot name a state.
+ */
+export interface BeginRevisionsOperation {
+  readonly kind: 'beginRevisions';
 }
 
 /**
@@ -236,6 +269,8 @@ export interface GrantLeaseOperation {
   /** The result is CONFLICT if a lease with this id exists. */
   readonly leaseId: LeaseId;
   readonly ttlMs: number;
+  /** Every principal may use the lease, and its TTL may reach `kvLimits.sharedLeaseTtlMsMax`. */
+  readonly shared?: true;
 }
 
 /** Renews each of these leases that exists. The result counts the renewed leases. */
@@ -272,6 +307,7 @@ export type ClientOperation =
   | TransactionOperation
   | CompactOperation
   | RaiseRevisionOperation
+  | BeginRevisionsOperation
   | GrantLeaseOperation
   | KeepLeasesOperation
   | RevokeLeaseOperation;
@@ -352,6 +388,9 @@ export type CachedCode =
       | 'LEASE_NOT_FOUND'
       | 'LEASE_LIMIT'
       | 'GUARD_FAILED'
+      /** A `readable` step failed. */
+      | 'COMPACTED'
+      | 'FUTURE_REVISION'
       /** The lease belongs to another principal. */
       | 'DENIED'
     >;
@@ -380,8 +419,8 @@ export interface ResultOf<C extends CachedCode | RejectionCode> {
   /**
    * The number of keys deleted by a delete or with a lease, of keys written or deleted by a transaction, or
    * of leases renewed; otherwise 0. For TOO_LARGE: the keys found in the range, at least the limit. For a
-   * transaction that fails with INVALID_ARGUMENT, LEASE_NOT_FOUND, LEASE_LIMIT or DENIED for a lease: the
-   * index of the failing step among the steps of the branches taken, from 0.
+   * transaction that fails because of one step: the index of that step among the steps of the branches
+   * taken, from 0.
    */
   readonly count: number;
   /**
@@ -422,9 +461,14 @@ export interface ChangeRecord extends KeyRecord {
 export const kvLimits = {
   keyBytesMax: 4_096,
   valueBytesMax: 1_048_576,
+  /** The limit of a put's value and of a compared value, from the format level of the etcd API on. */
+  largeValueBytesMax: 1_572_864,
   /** The number of keys, and their total bytes, that one command may touch. */
   commandKeysMax: 10_000,
   commandBytesMax: 8 * 1_048_576,
+  /** The number of keys, and their total bytes, that the bulk deletes of one command may remove. */
+  bulkDeleteKeysMax: 100_000,
+  bulkDeleteBytesMax: 32 * 1_048_576,
   /** Compares and steps in one transaction, including nested transactions. */
   transactionOperationsMax: 12_000,
   /** Transactions in one command, including the outermost, and their nesting depth. */
@@ -466,6 +510,7 @@ export const kvLimits = {
   /** The bounds of a lease's TTL, in cluster time. */
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,
+  sharedLeaseTtlMsMax: 9_000_000_000_000,
   leasesMax: 100_000,
   /**
    * The number of keys on one lease, and their total bytes. They are limited because they are deleted

@@ -35,6 +35,8 @@ const codeNumbers: Readonly<Record<CommandResult['code'], number>> = {
   LEASE_LIMIT: 9,
   GUARD_FAILED: 10,
   DENIED: 11,
+  COMPACTED: 20,
+  FUTURE_REVISION: 21,
 };
 
 export class Executor {

@@ -4,10 +4,20 @@
 // different versions rely on both.
 
 import { KvorumError } from '../base/errors.js';
-import type { ClientCommand, ClientOperation, Command, TransactionOperation } from './commands.js';
+import {
+  kvLimits,
+  type ClientCommand,
+  type ClientOperation,
+  type Command,
+  type TransactionOperation,
+  type TransactionStep,
+} from './commands.js';
 
-/** Command features that were introduced at a later level than the command itself. */
-export type CommandFeature = 'putWithLease' | 'guard';
+/**
+ * Command features that were introduced at a later level than the command itself. `etcdOption` stands for the
+ * flags, the `readable` step and the large values that the etcd API needs.
+ */
+export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption';
 
 /**
  * Everything that can be rejected because of the format level: client operations, their later features, and
@@ -27,13 +37,16 @@ export type CommandLevels = Readonly<
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 7 } as const;
+export const formatLevels = { min: 1, max: 9 } as const;
 
 /**
  * Software below this level assumes that the bootstrap members never change. Membership entries themselves
  * have no level, because a lost member must be replaceable before the cluster is upgraded.
  */
 export const memberChangesLevel = 5;
+
+/** The etcd API is served from this level on. */
+export const etcdLevel = 9;
 
 /** The level that introduced each command. It is the same in every version that knows the command. */
 export const commandLevels: CommandLevels = {
@@ -53,6 +66,8 @@ export const commandLevels: CommandLevels = {
   deadlinePages: 6,
   distinctKeys: 7,
   raiseRevision: 7,
+  beginRevisions: etcdLevel,
+  etcdOption: etcdLevel,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,
@@ -79,7 +94,26 @@ export function newestFeatureOf(
   let newest: LevelledKind = operation.kind;
   if (putsWithLease(operation) && levels.putWithLease > levels[newest]) newest = 'putWithLease';
   if (guard !== undefined && levels.guard > levels[newest]) newest = 'guard';
+  if (usesEtcdOption(operation) && levels.etcdOption > levels[newest]) newest = 'etcdOption';
   return newest;
+}
+
+function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
+  if (part.kind === 'put') return part.keepValue === true || part.keepLease === true || isLarge(part.value);
+  if (part.kind === 'deleteRange') return part.bulk === true;
+  if (part.kind === 'compact') return part.keepsChanges === true;
+  if (part.kind === 'grantLease') return part.shared === true;
+  if (part.kind !== 'transaction') return part.kind === 'readable';
+  return (
+    part.compare.some((compare) => compare.kind === 'value' && isLarge(compare.value)) ||
+    part.success.some(usesEtcdOption) ||
+    part.failure.some(usesEtcdOption)
+  );
+}
+
+/** Whether only software that supports `etcdLevel` can store or decode this value. */
+export function isLarge(value: Uint8Array): boolean {
+  return value.length > kvLimits.valueBytesMax;
 }
 
 function putsWithLease(operation: ClientOperation): boolean {

@@ -3,7 +3,8 @@
 // flush and scanning history where there are none.
 //
 // Each node collects independently and invisibly. It never deletes a version that is live at the compacted
-// revision, and never goes beyond the compacted revision of the durable state.
+// revision, and never goes beyond the compacted revision of the durable state. Where a compaction keeps the
+// changes of its revision, the revision before it counts as the compacted one here.
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';

@@ -294,7 +294,8 @@ export class Memtables {
     }
   }
 
-  private headInMemory(key: ByteString): Head | undefined {
+  /** The key's latest state in any memtable. */
+  headInMemory(key: ByteString): Head | undefined {
     for (const memtable of this.memtables) {
       const head = memtable.head(key);
       if (head !== undefined) return head;
@@ -314,7 +315,7 @@ export class Memtables {
   /**
    * The first (or last, if `reverse`) `limit` distinct keys of a span in any memtable, in ascending order.
    */
-  private keysInMemory(span: KeySpan, limit: number, reverse: boolean): ByteString[] {
+  keysInMemory(span: KeySpan, limit: number, reverse: boolean): ByteString[] {
     const keys: ByteString[] = [];
     for (const memtable of this.memtables) memtable.collectKeys(span, limit, reverse, keys);
     keys.sort(compareKeys);

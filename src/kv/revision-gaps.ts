@@ -1,7 +1,8 @@
 // Defines where revision numbers may have gaps. Each write takes the next revision, so a gap in history
 // normally means that records are missing. `raiseRevision` and a restore skip numbers on purpose, and both
 // move in multiples of `revisionStep`. The end of an intended gap can therefore be recognised from its
-// revision number alone, without any stored state.
+// revision number alone, without any stored state. The same holds for revision 1, which `beginRevisions`
+// leaves empty.
 
 import type { Revision } from './commands.js';
 
@@ -22,11 +23,11 @@ export function roundUpToStep(revision: Revision): Revision {
 }
 
 /**
- * Whether a raise may have skipped this revision and those directly before it. If so, history may have no
+ * Whether a raise or `beginRevisions` may have skipped this revision and those directly before it. If so, history may have no
  * records for them.
  */
 export function mayEndGap(revision: Revision): boolean {
-  return revision > 0 && revision % revisionStep === 0;
+  return revision === 1 || (revision > 0 && revision % revisionStep === 0);
 }
 
 /**

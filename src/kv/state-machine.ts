@@ -18,14 +18,8 @@ import type {
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
 import { Memtables } from './memtables.js';
-import {
-  countKeys,
-  readPage,
-  type Counted,
-  type CountQuery,
-  type RangePage,
-  type RangeQuery,
-} from './reading/pages.js';
+import { countKeys, type Counted, type CountQuery } from './reading/count.js';
+import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
   readChanges,
   readKeyHistory,
@@ -45,6 +39,7 @@ import {
   encodeApplied,
   historyEnd,
   positionOf,
+  prunedRevisionOf,
   gcProgressKey,
   stateStart,
   subMax,
@@ -67,7 +62,8 @@ export type { EntryToApply } from './apply-context.js';
 export type { Pace } from './reading/scan.js';
 export type { Heavy } from './reading/reads.js';
 export type { ChangesPage, ChangesQuery, KeyHistoryQuery } from './reading/history.js';
-export type { Counted, CountQuery, RangePage, RangeQuery } from './reading/pages.js';
+export type { Counted, CountQuery } from './reading/count.js';
+export type { RangePage, RangeQuery } from './reading/pages.js';
 export type { Revisions } from './reading/revisions.js';
 
 /**
@@ -100,6 +96,7 @@ export class StateMachine {
   private visibleTerm = 0;
   private visibleRevision: Revision = 0;
   private visibleCompactedRevision: Revision = 0;
+  private visiblePrunedRevision: Revision = 0;
   private visibleClusterTimeMs = 0;
   private visibleWallTimeMs = 0;
   private visibleFormatLevel: number = formatLevels.min;
@@ -110,8 +107,8 @@ export class StateMachine {
   /** The last index of the latest flush, in progress or durable. At most `visibleIndex`. */
   private frozenIndex = 0;
   private durableIndex = 0;
-  private frozenCompactedRevision: Revision = 0;
-  private durableCompactedRevision: Revision = 0;
+  private frozenPrunedRevision: Revision = 0;
+  private durablePrunedRevision: Revision = 0;
   /** The garbage collector for compacted history. */
   readonly removal: GarbageCollector;
 
@@ -122,7 +119,7 @@ export class StateMachine {
     this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
     this.change = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
-    this.removal = new GarbageCollector(store, () => this.durableCompactedRevision);
+    this.removal = new GarbageCollector(store, () => this.durablePrunedRevision);
     const { memtables, change, tables } = this;
     this.executor = new Executor({ memtables, change, tables, software });
     this.scanSource = {
@@ -130,6 +127,7 @@ export class StateMachine {
       memtables,
       newestRevision: () => this.visibleRevision,
       compactedRevision: () => this.visibleCompactedRevision,
+      prunedRevision: () => this.visiblePrunedRevision,
     };
   }
 
@@ -149,6 +147,11 @@ export class StateMachine {
   /** The oldest readable revision; 0 if nothing is compacted. */
   get compactedRevision(): Revision {
     return this.visibleCompactedRevision;
+  }
+
+  /** A watch can start after this revision: `compactedRevision`, or the one before if its changes are kept. */
+  get prunedRevision(): Revision {
+    return this.visiblePrunedRevision;
   }
 
   /**
@@ -396,7 +399,7 @@ export class StateMachine {
    * memory; use `readRevisions` then.
    */
   recentRevisions(after: Revision): Revisions | undefined {
-    if (after < this.durableCompactedRevision) return undefined;
+    if (after < this.durablePrunedRevision) return undefined;
     return revisionsInMemory(this.memtables, after, this.visibleRevision);
   }
 
@@ -447,10 +450,12 @@ export class StateMachine {
         tablesLow: tables.low,
         compactedRevision: this.visibleCompactedRevision,
         supersededBytes: this.change.supersededBytes,
+        keepsCompactedChanges: this.visiblePrunedRevision < this.visibleCompactedRevision,
+        hasLargeValues: this.change.hasLargeValues,
       }),
     });
     this.frozenIndex = this.visibleIndex;
-    this.frozenCompactedRevision = this.visibleCompactedRevision;
+    this.frozenPrunedRevision = this.visiblePrunedRevision;
     return { [Symbol.iterator]: () => memtable.operations(operations) };
   }
 
@@ -458,7 +463,7 @@ export class StateMachine {
   flushCompleted(): void {
     this.memtables.markFlushed();
     this.durableIndex = this.frozenIndex;
-    this.durableCompactedRevision = this.frozenCompactedRevision;
+    this.durablePrunedRevision = this.frozenPrunedRevision;
   }
 
   private expectReadable(revision: Revision): void {
@@ -485,8 +490,11 @@ export class StateMachine {
       this.contentLow = applied.contentLow;
       this.visibleFormatLevel = applied.formatLevel;
       this.visibleCompactedRevision = applied.compactedRevision;
-      this.frozenCompactedRevision = applied.compactedRevision;
-      this.durableCompactedRevision = applied.compactedRevision;
+      this.visiblePrunedRevision = prunedRevisionOf(applied);
+      this.frozenPrunedRevision = this.visiblePrunedRevision;
+      this.durablePrunedRevision = this.visiblePrunedRevision;
+      this.change.prunedRevision = this.visiblePrunedRevision;
+      this.change.hasLargeValues = applied.hasLargeValues === true;
       this.change.revision = applied.revision;
       this.change.compactedRevision = applied.compactedRevision;
       this.change.supersededBytes = applied.supersededBytes;
@@ -549,6 +557,7 @@ export class StateMachine {
     this.visibleTerm = context.term;
     this.visibleRevision = this.change.revision;
     this.visibleCompactedRevision = this.change.compactedRevision;
+    this.visiblePrunedRevision = this.change.prunedRevision;
     this.visibleClusterTimeMs = context.clusterTimeMs;
     this.visibleWallTimeMs = context.wallTimeMs;
     this.visibleFormatLevel = context.formatLevel;

@@ -31,6 +31,8 @@ export interface StoreRange {
    * the end of the range; only an empty page does.
    */
   readonly bytesMax?: number;
+  /** The caller ignores the values, so a store may return empty ones. */
+  readonly keysOnly?: boolean;
 }
 
 export interface StoreRecord {

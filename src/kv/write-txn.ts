@@ -10,6 +10,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import type { CommandResult, LeaseId, ResultOf, Revision } from './commands.js';
+import { isLarge } from './format-level.js';
 import type { Memtables } from './memtables.js';
 import { milestonesAfter, clearCompactedLinks, noSkipLinks, skipsOf } from './records/skip-list.js';
 import type { Head } from './records/schema.js';
@@ -33,6 +34,10 @@ export class WriteTxn {
   revision: Revision = 0;
   /** History is readable from this revision on. */
   compactedRevision: Revision = 0;
+  /** The changes through this revision may be removed: `compactedRevision`, or the revision before it. */
+  prunedRevision: Revision = 0;
+  /** Whether a value above `kvLimits.valueBytesMax` was ever written. */
+  hasLargeValues = false;
   /** Total size of all versions and tombstones ever superseded. */
   supersededBytes = 0;
   private readonly moments: RevisionTimeTable;
@@ -65,7 +70,8 @@ export class WriteTxn {
   }
 
   /** Irreversibly compacts history before `revision`, which must not exceed the current revision. */
-  compact(revision: Revision): void {
+  compact(revision: Revision, keepsChanges: boolean): void {
+    this.prunedRevision = Math.max(this.prunedRevision, keepsChanges ? revision - 1 : revision);
     if (revision <= this.compactedRevision) return;
     this.compactedRevision = revision;
     this.moments.compact(revision);
@@ -102,6 +108,7 @@ export class WriteTxn {
       this.supersede(key, existing.valueBytes);
     }
     this.content.add(hashHigh, hashLow);
+    if (isLarge(value)) this.hasLargeValues = true;
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,

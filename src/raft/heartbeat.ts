@@ -181,6 +181,20 @@ function sendCommitNotices(state: RaftState, leader: Leader): void {
   }
 }
 
+export function notePeerAwaitsCommits({ role }: RaftState, peer: NodeId, untilMs: number): void {
+  const progress = role.name === 'leader' ? role.progress.get(peer) : undefined;
+  if (progress !== undefined) progress.awaitsCommitsUntilMs = untilMs;
+}
+
+/** Like `sendCommitNotices`, at the end of every step, for the followers that wait for commits. */
+export function sendAwaitedCommits(state: RaftState, leader: Leader): void {
+  for (const progress of leader.progress.values()) {
+    if (state.now >= progress.awaitsCommitsUntilMs) continue;
+    const known = Math.min(state.commitIndex, progress.matchIndex);
+    if (progress.commitIndexSent < known) sendHeartbeat(state, leader, progress);
+  }
+}
+
 function sendHeartbeatResult(
   state: RaftState,
   to: NodeId,

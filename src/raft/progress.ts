@@ -44,6 +44,8 @@ export class Progress {
   acknowledgedRound = 0;
   /** The highest commit index sent to the peer. Used only to skip redundant commit notices. */
   commitIndexSent: LogIndex = 0;
+  /** Until this time, commit notices to the peer are not delayed. */
+  awaitsCommitsUntilMs = -Infinity;
   /** AppendEntries with entries, sent in mode `replicate` and not acknowledged. */
   readonly inFlight = new ByteWindow();
   private readonly log: LogBounds;

@@ -15,7 +15,7 @@ import {
   noteGrantDurable,
   noteLinkDown,
 } from './election.js';
-import { leaderTimeout, openReadRound } from './heartbeat.js';
+import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommits } from './heartbeat.js';
 import { holdsLease } from './lease.js';
 import type { EntryReader, Input, Output, Persist } from './io.js';
 import { Log } from './log.js';
@@ -206,6 +206,9 @@ export class Raft {
         break;
       case 'peerApplied':
         notePeerApplied(state, input.peer, input.index);
+        break;
+      case 'peerAwaitsCommits':
+        notePeerAwaitsCommits(state, input.peer, input.untilMs);
         break;
       case 'entriesRead':
         this.entriesRead(input.reader, input.entries);
@@ -443,6 +446,7 @@ export class Raft {
       continueChange(state, state.role);
       sendAppends(state, state.role);
       openReadRound(state, state.role);
+      sendAwaitedCommits(state, state.role);
     }
     handOutCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);

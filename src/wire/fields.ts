@@ -57,7 +57,7 @@ export function byteString(max: number, min = 0): Field<ByteString> {
 }
 
 export const key: Field<ByteString> = { write: fromByteString, read: keyAt };
-export const value: Field<Uint8Array> = bytes(kvLimits.valueBytesMax);
+export const value: Field<Uint8Array> = bytes(kvLimits.largeValueBytesMax);
 
 /** Start of a range, which may be empty, or its exclusive end. */
 export const rangeBound: Field<ByteString> = byteString(fieldLimits.rangeBoundBytesMax);

@@ -114,6 +114,28 @@ export function extended<T extends Kinded, L extends Fields>(
   };
 }
 
+/**
+ * Like `extended`, with a second set of trailing fields for a still later version. A frame that sets none of
+ * `latest` is encoded as `extended` encodes it.
+ */
+export function extendedTwice<T extends Kinded, L extends Fields, M extends Fields>(
+  declared: Frame<T>,
+  later: L,
+  latest: M,
+): Frame<Extended<T, L & M>> {
+  const narrow = extended(declared, later) as unknown as Frame<Extended<T, L & M>>;
+  const wide = extended(declared, { ...later, ...latest });
+  const names = Object.keys(latest);
+  const narrowArity = declared.arity + Object.keys(later).length;
+  const isWide = (given: Readonly<Record<string, unknown>>) =>
+    names.some((name) => given[name] !== undefined);
+  return {
+    ...narrow,
+    encode: (given) => (isWide(given) ? wide : narrow).encode(given),
+    decode: (positions) => (positions.slice(narrowArity).some(isPresent) ? wide : narrow).decode(positions),
+  };
+}
+
 function isPresent(position: unknown): boolean {
   return position !== null;
 }

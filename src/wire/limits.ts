@@ -64,7 +64,7 @@ export const wireLimits = {
   /** The key of a snapshot record. */
   chunkKeyBytesMax: kvLimits.keyBytesMax + 64,
   /** The value of a snapshot record, which for a key version holds the key, its value and metadata. */
-  chunkValueBytesMax: kvLimits.keyBytesMax + kvLimits.valueBytesMax + 1_024,
+  chunkValueBytesMax: kvLimits.keyBytesMax + kvLimits.largeValueBytesMax + 1_024,
 } as const;
 
 /** An entry's header: format level, two times and the command count. */

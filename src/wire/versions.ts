@@ -18,8 +18,11 @@ export interface Versions extends ProtocolRange {
   readonly formatLevelMax: number;
 }
 
+/** From this version on, a client decodes values above 1 MiB and the lease states in a renewal's response. */
+export const largeValuesProtocol = 4;
+
 /** The versions that this software supports. */
-export const ownVersions: Versions = { protocolMin: 3, protocolMax: 3, formatLevelMax: formatLevels.max };
+export const ownVersions: Versions = { protocolMin: 3, protocolMax: 4, formatLevelMax: formatLevels.max };
 
 /**
  * The highest version that both sides support. If there is none, throws `PROTOCOL` with both ranges and the

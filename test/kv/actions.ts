@@ -6,7 +6,7 @@ import { toByteString } from '../../src/base/bytes.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import { sessionId } from './helpers.js';
 import type { ModelRange } from './model.js';
-import { transactionOf } from './model-transactions.js';
+import { keepingPutOf, transactionOf } from './model-transactions.js';
 
 const utf8Key = (text: string): string => toByteString(Buffer.from(text));
 // U+1F600 sorts before U+FF5E in UTF-16 and after it in bytes.
@@ -97,6 +97,25 @@ const operationOf: fc.Arbitrary<ClientOperation> = fc.oneof(
   },
   { weight: 1, arbitrary: leaseIdOf.map((leaseId) => ({ kind: 'revokeLease' as const, leaseId })) },
   { weight: 1, arbitrary: fc.constant({ kind: 'closeSession' as const }) },
+  { weight: 2, arbitrary: keepingPutOf(leasedKeyOf, fc.uint8Array({ maxLength: 6 }), leaseIdOf) },
+  {
+    weight: 3,
+    arbitrary: fc.oneof(
+      fc.constant<ClientOperation>({ kind: 'beginRevisions' }),
+      spanOf.map((span): ClientOperation => ({ kind: 'deleteRange', ...span, bulk: true })),
+      leaseIdOf.map((leaseId): ClientOperation => ({
+        kind: 'grantLease',
+        leaseId,
+        ttlMs: 30_000,
+        shared: true,
+      })),
+      revisionOf.map((revision): ClientOperation => ({
+        kind: 'compact',
+        revision: revision + 1,
+        keepsChanges: true,
+      })),
+    ),
+  },
   {
     weight: 1,
     arbitrary: revisionOf.map((revision) => ({ kind: 'compact' as const, revision: revision + 1 })),

@@ -36,7 +36,8 @@ export class FakeStore implements OrderedStore {
     const end = inRange.findIndex((key) => key >= range.end);
     const selected = end < 0 ? inRange : inRange.slice(0, end);
     if (range.reverse) selected.reverse();
-    for (const key of selected.slice(0, range.limit)) found.push({ key, value: this.read(key) });
+    for (const key of selected.slice(0, range.limit))
+      found.push({ key, value: range.keysOnly === true ? new Uint8Array(0) : this.read(key) });
     this.tasks.push(() => done(undefined, pageWithin(found, range.bytesMax)));
   }
 

@@ -7,6 +7,7 @@ import type {
   KeyRecord,
   KeySpan,
   MutateStep,
+  PutOperation,
   TransactionOperation,
   TransactionStep,
 } from '../../src/kv/commands.js';
@@ -28,7 +29,7 @@ export interface ModelTransaction {
   readonly results: readonly ModelStepResult[];
   /** The first invalid step, which rejects the whole transaction. */
   readonly refusal?: {
-    readonly code: 'INVALID_ARGUMENT' | 'LEASE_NOT_FOUND' | 'DENIED';
+    readonly code: 'INVALID_ARGUMENT' | 'LEASE_NOT_FOUND' | 'DENIED' | 'COMPACTED' | 'FUTURE_REVISION';
     readonly step: number;
   };
 }
@@ -67,7 +68,9 @@ export function runTransaction(
       if (step.kind === 'mutate' && mutate(step, before.get(step.key)) === undefined) {
         refusal = { code: 'INVALID_ARGUMENT', step: steps.length };
       }
-      if ('leaseId' in step && step.leaseId !== undefined) {
+      if (step.kind === 'put' && (step.keepValue ?? step.keepLease) === true && !before.has(step.key)) {
+        refusal = { code: 'INVALID_ARGUMENT', step: steps.length };
+      } else if ('leaseId' in step && step.leaseId !== undefined) {
         const lease = past.leases.get(step.leaseId);
         if (lease === undefined) refusal = { code: 'LEASE_NOT_FOUND', step: steps.length };
         else if (lease.owner !== undefined && lease.owner !== principal)
@@ -77,6 +80,11 @@ export function runTransaction(
     }
   };
   decide(operation);
+  for (const [at, step] of steps.entries()) {
+    if (step.kind !== 'readable') continue;
+    if (step.revision > revision) refusal ??= { code: 'FUTURE_REVISION', step: at };
+    if (step.revision < past.compactedRevision) refusal ??= { code: 'COMPACTED', step: at };
+  }
   if (refusal !== undefined) return { path, records: before, written: [], results: [], refusal };
   const write = (key: string, value: Uint8Array, leaseId = 0): KeyRecord => {
     const current = records.get(key);
@@ -96,7 +104,9 @@ export function runTransaction(
   };
   for (const step of steps) {
     if (step.kind === 'put') {
-      write(step.key, step.value, step.leaseId);
+      const old = before.get(step.key);
+      const value = (step.keepValue === true ? old?.value : undefined) ?? step.value;
+      write(step.key, value, step.keepLease === true ? old?.leaseId : step.leaseId);
     } else if (step.kind === 'mutate') {
       const record = write(
         step.key,
@@ -179,6 +189,25 @@ function isWithin(key: string, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end);
 }
 
+/** Puts that keep the key's value, its lease or both. */
+export function keepingPutOf(
+  key: fc.Arbitrary<string>,
+  value: fc.Arbitrary<Uint8Array>,
+  leaseId: fc.Arbitrary<number>,
+): fc.Arbitrary<PutOperation> {
+  const [kind, yes, empty] = [
+    fc.constant('put' as const),
+    fc.constant(true as const),
+    fc.constant(new Uint8Array(0)),
+  ];
+  return fc.oneof(
+    fc.record({ kind, key, value: empty, keepValue: yes }),
+    fc.record({ kind, key, value: empty, leaseId, keepValue: yes }),
+    fc.record({ kind, key, value, keepLease: yes }),
+    fc.record({ kind, key, value: empty, keepValue: yes, keepLease: yes }),
+  );
+}
+
 /** Random transactions that write no key twice, on these keys. */
 export function transactionOf(
   key: fc.Arbitrary<string>,
@@ -207,6 +236,11 @@ export function transactionOf(
       { maxDepth: 2, depthIdentifier: 'transaction' },
       fc.record({ kind: fc.constant('put' as const), key, value }),
       fc.record({ kind: fc.constant('put' as const), key: leasedKey, value, leaseId }),
+      fc.oneof(
+        keepingPutOf(leasedKey, value, leaseId),
+        span.map((one) => ({ kind: 'deleteRange' as const, ...one, bulk: true as const })),
+        revision.map((at) => ({ kind: 'readable' as const, revision: Math.max(1, at) })),
+      ),
       fc.record({ kind: fc.constant('delete' as const), key }),
       fc.record({
         kind: fc.constant('mutate' as const),

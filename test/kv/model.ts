@@ -45,6 +45,8 @@ export class KvModel {
   readonly leases = new Map<number, ModelLease>();
   /** Nothing before it can be read any more. */
   compactedRevision = 0;
+  /** The changes through this revision may be removed. */
+  prunedRevision = 0;
   clusterTimeMs = 0;
   wallTimeMs = 0;
   appliedIndex = 0;
@@ -85,7 +87,7 @@ export class KvModel {
     }
     if (command.kind === 'raiseFormat') return this.result('OK');
     if (command.kind === 'compactHistory') {
-      this.compact(Math.min(command.revision, this.revision));
+      this.compact(Math.min(command.revision, this.revision), true);
       return this.result('OK');
     }
     if (command.kind === 'expireLeases') {
@@ -151,7 +153,13 @@ export class KvModel {
     if (operation.kind === 'closeSession') return this.result('OK');
     if (operation.kind === 'compact') {
       if (operation.revision > this.revision) return this.result('CONFLICT');
-      this.compact(operation.revision);
+      const { revision, keepsChanges = false } = operation;
+      const count = keepsChanges && revision > this.compactedRevision ? 1 : 0;
+      this.compact(revision, keepsChanges);
+      return { ...this.result('OK'), count };
+    }
+    if (operation.kind === 'beginRevisions') {
+      if (this.revision === 0) this.push(now, []);
       return this.result('OK');
     }
     if (operation.kind === 'raiseRevision')
@@ -170,7 +178,8 @@ export class KvModel {
     if (operation.kind === 'grantLease') {
       const { leaseId, ttlMs } = operation;
       if (this.leases.has(leaseId)) return this.result('CONFLICT');
-      this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner: principal });
+      const owner = operation.shared === true ? undefined : principal;
+      this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner });
       return this.result('OK');
     }
     if (operation.kind === 'keepLeases') {
@@ -201,15 +210,17 @@ export class KvModel {
     const lease = leaseId === undefined ? undefined : this.leases.get(leaseId);
     if (leaseId !== undefined && lease === undefined) return this.result('LEASE_NOT_FOUND');
     if (lease !== undefined && isDenied(lease, principal)) return this.result('DENIED');
+    const { keepValue = false, keepLease = false } = operation;
+    if ((keepValue || keepLease) && current === undefined) return this.result('INVALID_ARGUMENT');
     const next = new Map(now);
     const revision = this.revision + 1;
     next.set(operation.key, {
       key: operation.key,
-      value: operation.value,
+      value: (keepValue ? current?.value : undefined) ?? operation.value,
       createRevision: current?.createRevision ?? revision,
       modRevision: revision,
       version: (current?.version ?? 0) + 1,
-      leaseId: leaseId ?? 0,
+      leaseId: (keepLease ? current?.leaseId : leaseId) ?? 0,
     });
     this.push(next, [operation.key]);
     return this.result('OK');
@@ -222,7 +233,8 @@ export class KvModel {
     return this.remove(keys);
   }
 
-  private compact(revision: number): void {
+  private compact(revision: number, keepsChanges: boolean): void {
+    this.prunedRevision = Math.max(this.prunedRevision, revision - Number(keepsChanges));
     this.compactedRevision = Math.max(this.compactedRevision, revision);
   }
 

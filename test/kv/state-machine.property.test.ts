@@ -84,13 +84,13 @@ class World {
     this.checkWhole();
   }
 
-  /** Of the history through the compacted revision, only the versions live at it remain. */
+  /** Of the history through the pruned revision, only the versions live at it remain. */
   private checkHistory(): void {
-    const { compactedRevision, history } = this.twin;
+    const { prunedRevision, history } = this.twin;
     const kept = [...this.store.records.keys()]
       .map((key) => positionOf(key)?.revision ?? Infinity)
-      .filter((revision) => revision <= compactedRevision);
-    const expected = [...(history[compactedRevision]?.values() ?? [])].map(({ modRevision }) => modRevision);
+      .filter((revision) => revision <= prunedRevision);
+    const expected = [...(history[prunedRevision]?.values() ?? [])].map(({ modRevision }) => modRevision);
     const ascending = (a: number, b: number): number => a - b;
     expect(kept.sort(ascending)).toEqual(expected.sort(ascending));
   }

@@ -72,6 +72,8 @@ export function inputText(input: VirtualInput): string {
       return `read ${input.requestId} arrives`;
     case 'transferLeadership':
       return `is asked to hand over to ${input.to ?? 'anybody'}`;
+    case 'peerAwaitsCommits':
+      return `${input.peer} awaits commits`;
     case 'peerApplied':
       return `learns that ${input.peer} has applied ${input.index}`;
     case 'peerDown':

@@ -16,7 +16,7 @@ import type { WatchFrame } from '../../src/wire/clients/watches.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 
 import type { WireValue } from '../../src/wire/values.js';
-import { transactionOf } from '../kv/model-transactions.js';
+import { keepingPutOf, transactionOf } from '../kv/model-transactions.js';
 import { memberResponses, memberRequests } from './member-frames.js';
 import { tagOf } from './principals.js';
 
@@ -525,6 +525,18 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
   fc.record({ kind: fc.constant('keepLeases' as const), leaseIds: fc.array(positive, { maxLength: 5 }) }),
   fc.record({ kind: fc.constant('revokeLease' as const), leaseId: positive }),
   transactionOf(key, fc.record({ start, end }), uint),
+  fc.oneof(
+    keepingPutOf(key, bytes, positive),
+    fc.record({ start, end }).map((span): ClientOperation => ({ kind: 'deleteRange', ...span, bulk: true })),
+    positive.map((revision): ClientOperation => ({ kind: 'compact', revision, keepsChanges: true })),
+    positive.map((leaseId): ClientOperation => ({
+      kind: 'grantLease',
+      leaseId,
+      ttlMs: kvLimits.sharedLeaseTtlMsMax,
+      shared: true,
+    })),
+    fc.constant<ClientOperation>({ kind: 'beginRevisions' }),
+  ),
 );
 
 const writing = {

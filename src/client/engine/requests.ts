@@ -457,6 +457,7 @@ const operationRules = {
   transaction: { bytes: transactionBytes, condition: () => undefined },
   compact: { bytes: () => 0, condition: () => undefined },
   raiseRevision: { bytes: () => 0, condition: () => undefined },
+  beginRevisions: { bytes: () => 0, condition: () => undefined },
   grantLease: { bytes: () => 0, condition: () => undefined },
   keepLeases: { bytes: ({ leaseIds }) => 8 * leaseIds.length, condition: () => undefined },
   revokeLease: { bytes: () => 0, condition: () => undefined },

@@ -170,6 +170,7 @@ export function outcomeOf(
   const resultOf = (step: Operation): StepResult => {
     switch (step.kind) {
       case 'put':
+      case 'readable':
         return {};
       case 'transaction':
         return { transaction: follow(step) };

@@ -4,6 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientOperation, LeaderCommand } from '../commands.js';
 import { expireTables } from './cluster/expire-tables.js';
+import { beginRevisions } from './cluster/begin-revisions.js';
 import { compact, compactHistory } from './cluster/compact.js';
 import { raiseFormat } from './cluster/raise-format.js';
 import { raiseRevision } from './cluster/raise-revision.js';
@@ -29,6 +30,7 @@ const operations = {
   transaction,
   compact,
   raiseRevision,
+  beginRevisions,
   grantLease,
   keepLeases,
   revokeLease,

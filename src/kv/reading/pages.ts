@@ -1,4 +1,4 @@
-// Builds range pages and key counts on top of a scan. A range read returns at most one page and does not wait
+// Builds range pages on top of a scan. A range read returns at most one page and does not wait
 // for the rest of the range.
 
 import type { ByteString } from '../../base/bytes.js';
@@ -33,23 +33,8 @@ export interface RangePage {
   readonly more: boolean;
 }
 
-export interface CountQuery {
-  readonly start: ByteString;
-  /** Exclusive; `undefined`: to the last key. */
-  readonly end: ByteString | undefined;
-  /** 0 means the current revision. */
-  readonly revision: Revision;
-}
-
-/** The number of keys at a revision. */
-export interface Counted {
-  readonly revision: Revision;
-  readonly count: number;
-}
-
 /** Decoding this many keys takes far less than one time slice of the event loop. */
-const sliceKeysMax = 500;
-const countBatchBytes = 1_048_576;
+export const sliceKeysMax = 500;
 
 /** See `StateMachine.range`. */
 export function readPage(
@@ -69,36 +54,11 @@ export function readPage(
  * Whether a read of the current revision was overtaken by compaction. It can then restart at the new current
  * revision.
  */
-function isOvertaken({ revision }: { readonly revision: Revision }, error: Error | undefined): boolean {
+export function isOvertaken(
+  { revision }: { readonly revision: Revision },
+  error: Error | undefined,
+): boolean {
   return revision === 0 && KvorumError.is(error, 'COMPACTED');
-}
-
-/** See `StateMachine.count`. */
-export function countKeys(
-  source: ScanSource,
-  query: CountQuery,
-  pace: Pace,
-  done: (error: Error | undefined, counted: Counted) => void,
-): void {
-  const revision = query.revision === 0 ? source.newestRevision() : query.revision;
-  let count = 0;
-  const plan: ScanPlan = {
-    span: { start: query.start, end: query.end },
-    reverse: false,
-    revision,
-    wants: 'nothing',
-    sliceKeys: sliceKeysMax,
-    batchBytes: countBatchBytes,
-    pace,
-  };
-  const visit: Visit = () => {
-    count++;
-    return true;
-  };
-  scan(source, plan, visit, (error) => {
-    if (isOvertaken(query, error)) countKeys(source, query, pace, done);
-    else done(error, { revision, count });
-  });
 }
 
 class Page {

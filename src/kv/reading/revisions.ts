@@ -110,10 +110,10 @@ function completeRevisions(versions: readonly Version[], reached: HistoryPositio
   return first <= 0 ? undefined : { versions: versions.slice(0, first), through: reached.revision - 1 };
 }
 
-/** Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part. */
+/** Tombstones of the pruned revision itself may be gone, so that revision cannot be read in part. */
 function compactedSince(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
   const from = sub === subMax ? revision : revision - 1;
-  return revisionError(from, source.newestRevision(), source.compactedRevision());
+  return revisionError(from, source.newestRevision(), source.prunedRevision());
 }
 
 function endOf(revision: Revision): HistoryPosition {

@@ -44,6 +44,8 @@ export interface ScanSource {
   newestRevision(): Revision;
   /** The oldest readable revision. */
   compactedRevision(): Revision;
+  /** The changes after this revision are complete. */
+  prunedRevision(): Revision;
 }
 
 /**
@@ -381,10 +383,10 @@ function bytesOf(steps: readonly Step[]): number {
 
 const nothing: KeySpan = { start: '', end: '' };
 
-function isEmpty(span: KeySpan): boolean {
+export function isEmpty(span: KeySpan): boolean {
   return span.end !== undefined && span.start >= span.end;
 }
 
-function isOneKey({ start, end }: KeySpan): boolean {
+export function isOneKey({ start, end }: KeySpan): boolean {
   return end === `${start}\x00`;
 }

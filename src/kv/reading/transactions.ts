@@ -23,7 +23,7 @@ import { isSpan, isWithin, stepsOn, writesValue, type PlainStep } from '../opera
 import type { RangePage, RangeQuery } from './pages.js';
 import type { Heavy } from './reads.js';
 
-/** The result of any step other than a plain put. */
+/** The result of any step other than a plain put or `readable`. */
 export interface StepResult {
   /** Keys deleted. */
   readonly count: number;
@@ -228,6 +228,8 @@ class Results {
       }
       case 'range':
         return { count: 0, ...(yield* this.range(step)) };
+      case 'readable':
+        return undefined;
       default:
         return assertNever(step);
     }

@@ -15,6 +15,7 @@
 // Numbers are big endian, so V sorts in history order. Decoding is strict: an invalid length, kind or number
 // is CORRUPT.
 
+import { defined } from '../../base/assert.js';
 import {
   asBuffer,
   joinWords,
@@ -41,6 +42,10 @@ const storeFormatVersion = 6;
  * The version of an applied record without compaction fields. It is written as long as those fields are 0.
  */
 const plainFormatVersion = 5;
+/** The version of an applied record with flags. It is written only while a flag is set. */
+const flaggedFormatVersion = 7;
+const keepsCompactedChangesFlag = 1;
+const hasLargeValuesFlag = 2;
 
 /** The latest state of a key without its value: the contents of its `L/` or `T/` record. */
 export interface Head {
@@ -101,6 +106,15 @@ export interface AppliedRecord {
   readonly compactedRevision: Revision;
   /** The estimated size of all versions and tombstones ever superseded. */
   readonly supersededBytes: number;
+  /** The changes of `compactedRevision` itself are kept, so that a watch can start there. */
+  readonly keepsCompactedChanges?: boolean;
+  /** A value above `kvLimits.valueBytesMax` was written at some time. */
+  readonly hasLargeValues?: boolean;
+}
+
+/** The revision through which changes may be removed from the store. */
+export function prunedRevisionOf({ compactedRevision, keepsCompactedChanges }: AppliedRecord): Revision {
+  return keepsCompactedChanges === true ? compactedRevision - 1 : compactedRevision;
 }
 
 /**
@@ -156,8 +170,12 @@ const liveBytes = 56;
 const tombstoneBytes = 20;
 /** The encoded size of a milestone. */
 export const skipLinkBytes = 16;
-const plainAppliedBytes = 72 + checksumBytes;
-const appliedBytes = 88 + checksumBytes;
+/** The length of the applied record, by its version. */
+const appliedBytes: Readonly<Record<number, number | undefined>> = {
+  [plainFormatVersion]: 72 + checksumBytes,
+  [storeFormatVersion]: 88 + checksumBytes,
+  [flaggedFormatVersion]: 92 + checksumBytes,
+};
 const stagingBytes = 48 + checksumBytes;
 const gcProgressBytes = 16 + checksumBytes;
 const versionKeyLength = 14;
@@ -481,13 +499,17 @@ export function decodeStaging(record: Uint8Array): StagingRecord {
 /**
  * u32 format, u64 appliedIndex, u64 term, 2 × u32 state hash, 2 × u32 content hash, u64 revision, u64
  * clusterTimeMs, u64 wallTimeMs, u32 formatLevel, 2 × u32 table hash; then u64 compactedRevision and u64
- * supersededBytes, unless both are 0.
+ * supersededBytes, unless both are 0 and no flag is set; then u32 flags, unless they are 0.
  */
 export function encodeApplied(record: AppliedRecord): Uint8Array {
   // Older members must be able to read the record until the cluster's format is upgraded.
-  const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0;
-  const bytes = Buffer.allocUnsafe(isPlain ? plainAppliedBytes : appliedBytes);
-  bytes.writeUInt32BE(isPlain ? plainFormatVersion : storeFormatVersion, 0);
+  const flags =
+    (record.keepsCompactedChanges === true ? keepsCompactedChangesFlag : 0) |
+    (record.hasLargeValues === true ? hasLargeValuesFlag : 0);
+  const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0 && flags === 0;
+  const version = isPlain ? plainFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
+  const bytes = Buffer.allocUnsafe(defined(appliedBytes[version], 'the length of an applied record'));
+  bytes.writeUInt32BE(version, 0);
   writeNumber(bytes, record.appliedIndex, 4);
   writeNumber(bytes, record.term, 12);
   bytes.writeUInt32BE(record.stateHigh, 20);
@@ -504,6 +526,7 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
     writeNumber(bytes, record.compactedRevision, 72);
     writeNumber(bytes, record.supersededBytes, 80);
   }
+  if (flags !== 0) bytes.writeUInt32BE(flags, 88);
   return writeChecksum(bytes);
 }
 
@@ -513,10 +536,10 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   if (bytes.length < 4) throw corrupt(appliedKey, `has only ${bytes.length} bytes`);
   const version = bytes.readUInt32BE(0);
   // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
-  if (version > storeFormatVersion && hasValidChecksum(bytes)) {
+  if (version > flaggedFormatVersion && hasValidChecksum(bytes)) {
     throw new KvorumError(
       'CORRUPT',
-      `the store has store format ${version}; this version of kvorum reads ${storeFormatVersion}: use a newer kvorum`,
+      `the store has store format ${version}; this version of kvorum reads ${flaggedFormatVersion}: use a newer kvorum`,
       {
         details: { record: appliedKey, newerFormat: true },
       },
@@ -524,10 +547,12 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   }
   if (!hasValidChecksum(bytes)) throw checksumError(appliedKey);
   const isPlain = version === plainFormatVersion;
-  const bytesExpected = isPlain ? plainAppliedBytes : appliedBytes;
-  if ((!isPlain && version !== storeFormatVersion) || bytes.length !== bytesExpected) {
+  const bytesExpected = appliedBytes[version];
+  if (bytesExpected === undefined) throw corrupt(appliedKey, `has format ${version}, which is unknown`);
+  if (bytes.length !== bytesExpected) {
     throw corrupt(appliedKey, `has format ${version} and ${bytes.length} bytes, not ${bytesExpected}`);
   }
+  const flags = version === flaggedFormatVersion ? bytes.readUInt32BE(88) : 0;
   return {
     appliedIndex: readNumber(bytes, 4, appliedKey),
     term: readNumber(bytes, 12, appliedKey),
@@ -543,6 +568,8 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
     tablesLow: bytes.readUInt32BE(68),
     compactedRevision: isPlain ? 0 : readNumber(bytes, 72, appliedKey),
     supersededBytes: isPlain ? 0 : readNumber(bytes, 80, appliedKey),
+    ...((flags & keepsCompactedChangesFlag) === 0 ? {} : { keepsCompactedChanges: true }),
+    ...((flags & hasLargeValuesFlag) === 0 ? {} : { hasLargeValues: true }),
   };
 }
 

@@ -23,6 +23,7 @@ import {
   encodeTombstone,
   liveKey,
   positionOf,
+  prunedRevisionOf,
   gcProgressKey,
   stagingKey,
   tombstoneKey,
@@ -183,7 +184,7 @@ export class SnapshotWriter {
       );
     }
     const compacted = Math.max(this.compactedRevision, this.removal.begun);
-    if (applied.compactedRevision < compacted) {
+    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.removal.begun) {
       // This sender lags behind an earlier sender of the history.
       throw unexpectedRecord(
         appliedKey,
@@ -316,7 +317,7 @@ function versionAfter(
     throw unexpectedRecord(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
   }
   const version = decodeReceived(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
-  if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.valueBytesMax) {
+  if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.largeValueBytesMax) {
     throw unexpectedRecord(
       storeKey,
       `has ${version.key.length} bytes of key and ${version.valueBytes} of value`,

@@ -7,9 +7,12 @@ import type { ByteString } from '../../base/bytes.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { corrupt } from '../records/schema.js';
 
+/** The owner of a shared lease, which every principal may use. No identity has this name. */
+export const sharedOwner: PrincipalName = '*';
+
 /** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
 export function mayUse(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
-  return owner === undefined || owner === principal;
+  return owner === undefined || owner === principal || owner === sharedOwner;
 }
 
 /** The encoded size of an owner, which also counts against a table's limit. */

@@ -99,6 +99,8 @@ const codeNumbers: Readonly<Record<CachedCode, number>> = {
   LEASE_LIMIT: 5,
   GUARD_FAILED: 6,
   DENIED: 7,
+  COMPACTED: 20,
+  FUTURE_REVISION: 21,
 };
 const codesByNumber: readonly CachedCode[] = namesByCode(codeNumbers);
 

@@ -49,6 +49,8 @@ export interface Caller {
   readonly knowsSlots: boolean;
   /** Whether the caller can decode the health field of a status response. Default false. */
   readonly knowsHealth?: boolean;
+  /** Whether the caller cannot decode values above `kvLimits.valueBytesMax`. Default false. */
+  readonly isProtocol3?: boolean;
   /** The caller has disconnected. Responses to it are dropped. */
   readonly isGone: boolean;
   /**

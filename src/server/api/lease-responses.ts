@@ -1,14 +1,21 @@
-// Builds the responses that list leases and their keys. A principal sees only the leases that it may use.
+// Builds the responses that list leases, their keys and their renewals. A principal sees only the leases that it may use.
 
 import { KvorumError } from '../../base/errors.js';
+import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { mayUse } from '../../kv/tables/owner.js';
-import type { LeaseSummary, LeaseKeysResponse, LeasesResponse } from '../../wire/clients/responses.js';
+import type {
+  LeaseSummary,
+  LeaseKeysResponse,
+  LeasesResponse,
+  Renewal,
+} from '../../wire/clients/responses.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 import { anonymous, type Principal } from './caller.js';
 
-type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
+/** On the leader, `clusterTimeMs` is its running clock, which is ahead of the applied time. */
+export type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
 type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 
 /** Leases fetched per batch, before those of other principals are filtered out. */
@@ -68,6 +75,16 @@ export function leaseKeysResponse(
     .map((key) => ({ key }));
   const more = keys.length < remaining.length;
   return { kind: 'leaseKeys', requestId, ...leaseInfoOf(state, lease), keys, more };
+}
+
+/** The state of each lease after a renewal was applied. No entry may be partly applied. */
+export function renewalsOf(state: LeaseState, leaseIds: readonly LeaseId[], principal: Principal): Renewal[] {
+  return leaseIds.map((id) => {
+    const lease = state.leasesAfter(id - 1, 1)?.[0];
+    if (lease?.id !== id) return { state: 'missing', remainingMs: 0 };
+    if (!isAccessibleTo(lease, principal)) return { state: 'denied', remainingMs: 0 };
+    return { state: 'alive', remainingMs: leaseInfoOf(state, lease).remainingMs };
+  });
 }
 
 function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {

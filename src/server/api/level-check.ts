@@ -2,7 +2,7 @@
 // (kv/execute.ts) checks logged commands against the same levels.
 
 import { KvorumError } from '../../base/errors.js';
-import { isBySlot, type ClientCommand } from '../../kv/commands.js';
+import { isBySlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
 import {
   newestFeatureOf,
   type CommandFeature,
@@ -69,8 +69,11 @@ export function unsupported(part: LevelledKind): KvorumError {
 const partDescriptions: Readonly<Record<CommandFeature, string>> = {
   putWithLease: 'a put with a lease',
   guard: 'a write with a guard',
+  etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
 };
 
 function describePart(part: LevelledKind): string {
-  return part === 'putWithLease' || part === 'guard' ? partDescriptions[part] : `the operation ${part}`;
+  return part === 'putWithLease' || part === 'guard' || part === 'etcdOption'
+    ? partDescriptions[part]
+    : `the operation ${part}`;
 }

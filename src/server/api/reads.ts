@@ -27,7 +27,7 @@ import {
 } from './caller.js';
 import { HeavyReads } from './heavy-reads.js';
 import { heavyReadOf, type DeferredGet } from './deferred-get.js';
-import { leaseKeysResponse, leasesResponse } from './lease-responses.js';
+import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
 import { runScan, type ScanResponse, type ScanRequest } from './scans.js';
 import { TransactionResponses } from './transaction-responses.js';
 
@@ -81,6 +81,8 @@ export interface ReadsOptions {
   requestReadIndex(requestId: number, mayUseLease: boolean): void;
   /** Whether this node holds the leader lease now. */
   holdsLease(): boolean;
+  /** The running cluster time if this node leads. Otherwise leases are measured by the applied time. */
+  leaderTimeMs?(): Millis | undefined;
   /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
@@ -155,6 +157,15 @@ export class Reads {
   /** The number of reads served under the leader lease, without a quorum round. */
   get leaseReads(): number {
     return this.servedByLease;
+  }
+
+  /** The leases as of now. */
+  get leaseState(): LeaseState {
+    const { stateMachine } = this.options;
+    return {
+      leasesAfter: (id, limit) => stateMachine.leasesAfter(id, limit),
+      clusterTimeMs: Math.max(stateMachine.clusterTimeMs, this.options.leaderTimeMs?.() ?? 0),
+    };
   }
 
   submit(caller: Caller, frame: ReadFrame): void {
@@ -395,7 +406,7 @@ export class Reads {
   /** Lease queries scan all leases or sort all keys of one, so they are scheduled as heavy reads. */
   private executeLeases(
     read: Read,
-    buildResponse: (state: StateMachine, principal: Principal) => ReadResponse | undefined,
+    buildResponse: (state: LeaseState, principal: Principal) => ReadResponse | undefined,
   ): void {
     const { caller, frame, deadlineMs } = read;
     this.heavyReads.add({
@@ -404,10 +415,9 @@ export class Reads {
       deadlineMs,
       begin: (pace, ended) =>
         pace((error) => {
-          const { stateMachine } = this.options;
           if (this.halted) return ended();
           if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
-          else this.finishOrWait(read, () => buildResponse(stateMachine, caller.principal));
+          else this.finishOrWait(read, () => buildResponse(this.leaseState, caller.principal));
           ended();
         }, 0),
       reject: (error) => this.finish(read, errorResponseFor(frame, error)),

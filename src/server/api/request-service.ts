@@ -43,6 +43,8 @@ export class RequestService {
       requestReadIndex: (requestId, mayUseLease) =>
         context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
       holdsLease: replica.holdsLease,
+      leaderTimeMs: () =>
+        context.raft.role === 'leader' ? replica.clusterClock.stamp().clusterTimeMs : undefined,
       wake,
     });
     this.statuses = new StatusRequests({ status, health, wake });

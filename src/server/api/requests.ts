@@ -37,6 +37,7 @@ import type {
 import { errorResponse, isStorageFailure, type ResponseFrame, type Caller } from './caller.js';
 import type { RequestFrame } from './dispatcher.js';
 import type { PendingWrite, Proposals } from './proposals.js';
+import { renewalsOf } from './lease-responses.js';
 import { unsupported } from './level-check.js';
 import type { DeferredGet } from './deferred-get.js';
 import type { Reads } from './reads.js';
@@ -312,6 +313,11 @@ export class Requests {
     switch (code) {
       case 'OK':
         if (command.operation.kind === 'transaction') return this.transactionResponse(write, result);
+        if (command.operation.kind === 'keepLeases') {
+          const { leaseState } = this.options.reads;
+          const leases = renewalsOf(leaseState, command.operation.leaseIds, write.caller.principal);
+          return { kind: 'written', requestId, code, revision, count, current: undefined, leases };
+        }
         return { kind: 'written', requestId, code, revision, count, current: undefined };
       case 'CONFLICT':
         if (command.operation.kind === 'compact') {
@@ -329,6 +335,9 @@ export class Requests {
       case 'LEASE_NOT_FOUND':
       case 'LEASE_LIMIT':
         return errorResponse(requestId, code, leaseErrorMessage(command.operation, code, result));
+      case 'COMPACTED':
+      case 'FUTURE_REVISION':
+        return errorResponse(requestId, code, unreadableMessage(command.operation, result));
       case 'GUARD_FAILED':
         return errorResponse(requestId, code, guardFailedMessage(command));
       case 'DENIED':
@@ -369,6 +378,9 @@ function checkNoDuplicateWrites(operation: ClientOperation): void {
 
 function tooLargeMessage({ operation }: ClientCommand, count: number): string {
   const { commandKeysMax, commandBytesMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
+  if (operation.kind === 'deleteRange' && operation.bulk === true) {
+    return `the range has ${count} keys or more; the limit is ${kvLimits.bulkDeleteKeysMax} keys and ${kvLimits.bulkDeleteBytesMax} bytes of keys; delete in smaller ranges`;
+  }
   if (operation.kind !== 'transaction') {
     return `the command touches ${count} keys or more; the limit is ${commandKeysMax} keys and ${commandBytesMax} bytes of keys; delete in smaller ranges`;
   }
@@ -427,9 +439,19 @@ function guardFailedMessage({ guard }: ClientCommand): string {
   return `the lock that guards the write is lost: the key ${name} created at revision ${guard?.createRevision} no longer exists; nothing was changed`;
 }
 
+function unreadableMessage(operation: ClientOperation, { code, count, path = '' }: CommandResult): string {
+  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : undefined;
+  const revision = step?.kind === 'readable' ? step.revision : 0;
+  const reason = code === 'COMPACTED' ? 'was compacted' : 'is in the future';
+  return `the transaction reads revision ${revision}, which ${reason}; nothing was changed`;
+}
+
 /** The error message for a transaction step that cannot be executed. */
 function invalidStepMessage(operation: ClientOperation, { count, path = '' }: CommandResult): string {
-  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : undefined;
+  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : operation;
+  if (step?.kind === 'put') {
+    return `cannot keep the value or lease of the key ${JSON.stringify(step.key.slice(0, 100))}: it does not exist; nothing was changed`;
+  }
   if (step?.kind === 'mutate') {
     const name = JSON.stringify(step.key.slice(0, 100));
     const rule =

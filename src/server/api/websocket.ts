@@ -16,7 +16,7 @@ import type {
 } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { healthLevel } from '../../wire/clients/status.js';
-import { agreedProtocol, ownVersions } from '../../wire/versions.js';
+import { agreedProtocol, largeValuesProtocol, ownVersions } from '../../wire/versions.js';
 import { encodeServerMessages } from '../../wire/clients/response-codec.js';
 import {
   errorResponse,
@@ -30,6 +30,7 @@ import {
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
 import type { OpenStreams, RequestFrame } from './dispatcher.js';
+import { forProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
 
@@ -77,6 +78,7 @@ class Client implements StreamCaller {
   isOutdated = false;
   knowsSlots = false;
   knowsHealth = false;
+  isProtocol3 = false;
   isGone = false;
   /** The client has sent no request since the current search for idle clients started. */
   isQuiet = false;
@@ -105,7 +107,8 @@ class Client implements StreamCaller {
 
   /** Queues the response. It is sent at the end of the tick. */
   respond(frame: ResponseFrame): void {
-    if (this.requests.end(frame.requestId)) this.clients.enqueue(this, frame);
+    if (this.requests.end(frame.requestId))
+      this.clients.enqueue(this, this.isProtocol3 ? forProtocol3(frame) : frame);
   }
 
   sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
@@ -288,7 +291,7 @@ export class Clients {
 
   private handleHello(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
     if (client.isHandshakeDone) throw new KvorumError('PROTOCOL', 'a second hello on one connection');
-    agreedProtocol(ownVersions, hello, 'this node', 'the client');
+    client.isProtocol3 = agreedProtocol(ownVersions, hello, 'this node', 'the client') < largeValuesProtocol;
     const respond = this.options.hello();
     if (typeof respond === 'string') throw new KvorumError('UNAVAILABLE', respond);
     const ids = [undefined, respond.clusterId, ...(respond.earlierIds ?? [])];

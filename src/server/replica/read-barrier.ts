@@ -17,7 +17,7 @@ export interface ReadBarrierContext {
 }
 
 /** ReadIndex request ids from here on belong to the read barrier. */
-const barrierRequestIds = 2 ** 51;
+export const barrierRequestIds = 2 ** 51;
 
 /** `beganMs` is the start time of the confirming round. */
 export type Reached = (beganMs: Millis) => void;

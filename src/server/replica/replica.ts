@@ -28,7 +28,7 @@ import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
-import { ReadBarrier } from './read-barrier.js';
+import { barrierRequestIds, ReadBarrier } from './read-barrier.js';
 import { randomUint32 } from './random.js';
 import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
@@ -152,6 +152,13 @@ export class Replica implements LoopSink {
       return;
     }
     this.loop.step({ kind: 'message', message });
+    // A follower with watchers runs a read barrier once per election timeout, so that request also asks for
+    // prompt commit notices. Every release sends it, and none has to decode a new message.
+    if (message.kind === 'readIndex' && message.requestId >= barrierRequestIds) {
+      const { env, config } = this.context;
+      const untilMs = env.clock.nowMs() + 2 * config.raft.electionTimeoutMsMax;
+      this.loop.step({ kind: 'peerAwaitsCommits', peer: message.from, untilMs });
+    }
   }
 
   peerUp(peer: NodeId): void {

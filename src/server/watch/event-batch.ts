@@ -2,8 +2,10 @@
 // watchers. Every payload states whether its last revision continues in the next one.
 
 import type { KeyRecord, Revision } from '../../kv/commands.js';
+import { isLarge } from '../../kv/format-level.js';
 import { subMax, type HistoryPosition, type Version } from '../../kv/records/schema.js';
 import { encodeWatchFrames, type WatchedChange, type WatchFrame } from '../../wire/clients/watches.js';
+import { isLargeRecord } from '../api/protocol-3.js';
 
 /** Which fields of each change are delivered. */
 export interface DeliveryOptions {
@@ -14,11 +16,21 @@ export interface DeliveryOptions {
 /** Encoded frames, shared by reference count among any number of watchers. */
 export interface Payload {
   readonly bytes: Uint8Array;
+  /** It holds a value that a client of protocol 3 cannot decode. */
+  readonly hasLargeValue: boolean;
   holders: number;
 }
 
 export function payloadOf(frames: readonly WatchFrame[]): Payload {
-  return { bytes: encodeWatchFrames(frames), holders: 0 };
+  const bytes = encodeWatchFrames(frames);
+  return { bytes, hasLargeValue: isLarge(bytes) && frames.some(hasLargeValue), holders: 0 };
+}
+
+function hasLargeValue(frame: WatchFrame): boolean {
+  if (frame.kind === 'entries') return frame.records.some(isLargeRecord);
+  return (
+    frame.kind === 'changes' && frame.changes.some((one) => isLargeRecord(one) || isLargeRecord(one.previous))
+  );
 }
 
 /** One payload, and the history position that a watcher has reached after receiving it. */

@@ -12,6 +12,7 @@ import { subMax } from '../../kv/records/schema.js';
 import type { Revisions, StateMachine } from '../../kv/state-machine.js';
 import { decodeWatchRequest, type WatchRequest } from '../../wire/clients/watches.js';
 import type { NodeEvent } from '../events.js';
+import type { Caller } from '../api/caller.js';
 import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
 import { WatcherGroups } from './watcher-groups.js';
 import { payloadOf, type EventBatch, type Payload } from './event-batch.js';
@@ -106,11 +107,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return { live: this.liveCount, behind: this.watchers.length - this.liveCount };
   }
 
-  open(argument: Uint8Array, out: StreamOut): StreamSource {
+  open(argument: Uint8Array, out: StreamOut, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
     const request = decodeWatchRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     const group = this.groups.groupFor(request);
     const watcher = new Watcher(group, request.resync, out, this);
+    watcher.isProtocol3 = caller?.isProtocol3 ?? false;
     group.watchers.add(watcher);
     watcher.listedAt = this.watchers.length;
     this.watchers.push(watcher);

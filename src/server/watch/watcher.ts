@@ -3,8 +3,10 @@
 // so that the watcher can be rewound.
 
 import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../../kv/commands.js';
 import type { HistoryPosition, Version } from '../../kv/records/schema.js';
+import { largeValueMessage } from '../api/protocol-3.js';
 import type { StreamOut, StreamSource } from '../api/streams.js';
 import type { Payload, DeliveryOptions } from './event-batch.js';
 
@@ -79,6 +81,8 @@ export class Watcher implements StreamSource {
   cancelStart: () => void = () => undefined;
   /** The hub's read counter at this watcher's last read. */
   readAt = 0;
+  /** The client cannot decode large values, so its watch ends before the first one. */
+  isProtocol3 = false;
   private waitingBytes = 0;
   private readonly owner: WatcherOwner;
   private readonly waiting: Waiting[] = [];
@@ -124,6 +128,9 @@ export class Watcher implements StreamSource {
   }
 
   next(): Uint8Array | undefined {
+    if (this.isProtocol3 && this.waiting[0]?.payload.hasLargeValue === true) {
+      throw new KvorumError('TOO_LARGE', largeValueMessage);
+    }
     const next = this.waiting.shift();
     if (next !== undefined) this.release(next.payload);
     this.owner.onRead(this);

@@ -113,6 +113,7 @@ export class CoverageCounter {
       case 'applied':
       case 'entriesRead':
       case 'peerApplied':
+      case 'peerAwaitsCommits':
       case 'peerDown':
       case 'peerUp':
       case 'snapshotEnded':

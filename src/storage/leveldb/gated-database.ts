@@ -15,6 +15,9 @@ const readAheadRecords = 1_000;
  */
 const readAheadBytes = 262_144;
 
+const noValue = new Uint8Array(0);
+const nonAscii = /[\u0080-\uffff]/;
+
 export class GatedDatabase {
   private readonly database: Database;
   private readonly gate = new SnapshotGate();
@@ -26,7 +29,7 @@ export class GatedDatabase {
 
   /** With `bytesMax`, returns less than twice that many bytes, plus one record. */
   range(range: StoreRange): Promise<StoreRecord[]> {
-    return this.withSnapshot(() => this.iterate(range));
+    return this.withSnapshot(async () => (await this.asciiKeys(range)) ?? (await this.iterate(range)));
   }
 
   async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
@@ -59,16 +62,56 @@ export class GatedDatabase {
     }
   }
 
-  private async iterate({ start, end, limit, reverse, bytesMax }: StoreRange): Promise<StoreRecord[]> {
+  /**
+   * Reads a keys-only range as strings, which is several times cheaper than a Buffer per key. The binding
+   * decodes them as UTF-8, so this returns `undefined` if a bound or a key is not ASCII.
+   */
+  private async asciiKeys(range: StoreRange): Promise<StoreRecord[] | undefined> {
+    const { start, end, limit, reverse, bytesMax = Infinity, keysOnly = false } = range;
+    if (!keysOnly || nonAscii.test(start + end)) return undefined;
+    const options = {
+      gte: start,
+      lt: end,
+      limit,
+      reverse,
+      highWaterMarkBytes: range.bytesMax ?? readAheadBytes,
+    };
+    const iterator = this.database.keys<string>({ ...options, keyEncoding: 'utf8' });
+    const records: StoreRecord[] = [];
+    try {
+      for (let bytes = 0; bytes < bytesMax && records.length < limit;) {
+        const keys = await iterator.nextv(limit - records.length);
+        if (keys.length === 0) break;
+        for (const key of keys) {
+          if (nonAscii.test(key)) return undefined;
+          records.push({ key, value: noValue });
+          bytes += key.length;
+        }
+      }
+      return records;
+    } finally {
+      await iterator.close();
+    }
+  }
+
+  private async iterate({
+    start,
+    end,
+    limit,
+    reverse,
+    bytesMax,
+    keysOnly,
+  }: StoreRange): Promise<StoreRecord[]> {
     const bounds = { gte: Buffer.from(start, 'latin1'), lt: Buffer.from(end, 'latin1') };
-    const options = { ...bounds, limit, reverse, highWaterMarkBytes: bytesMax ?? readAheadBytes };
+    const values = keysOnly !== true;
+    const options = { ...bounds, limit, reverse, values, highWaterMarkBytes: bytesMax ?? readAheadBytes };
     const iterator = this.database.iterator(options);
     const records: StoreRecord[] = [];
     try {
       for (let bytes = 0; bytes < (bytesMax ?? Infinity);) {
         const entries = await iterator.nextv(readAheadRecords);
         if (entries.length === 0) break;
-        for (const [key, value] of entries) {
+        for (const [key, value = noValue] of entries) {
           records.push({ key: toByteString(key), value });
           bytes += key.length + value.length;
         }

@@ -25,7 +25,7 @@ export const keyRecord: Row<KeyRecord> = {
   },
   read: (list, first) => ({
     key: keyAt(list, first, 'record, key'),
-    value: bytesAt(list, first + 1, 'record, value', kvLimits.valueBytesMax),
+    value: bytesAt(list, first + 1, 'record, value', kvLimits.largeValueBytesMax),
     createRevision: uintAt(list, first + 2, 'record, createRevision'),
     modRevision: uintAt(list, first + 3, 'record, modRevision'),
     version: uintAt(list, first + 4, 'record, version'),
@@ -65,7 +65,7 @@ export function readRecord(from: MessageReader): KeyRecord | undefined {
   if (from.array() !== keyRecord.width) from.fallBack();
   return {
     key: from.byteString(kvLimits.keyBytesMax, 1),
-    value: from.binary(kvLimits.valueBytesMax),
+    value: from.binary(kvLimits.largeValueBytesMax),
     createRevision: from.uint(),
     modRevision: from.uint(),
     version: from.uint(),

@@ -24,7 +24,15 @@ import {
   type ValuesOf,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import { withFastPath, frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
+import {
+  withFastPath,
+  frame,
+  extended,
+  extendedTwice,
+  hello,
+  type FrameOf,
+  type FrameTable,
+} from '../frame.js';
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
@@ -105,9 +113,17 @@ const slotOfSession = {
   ),
 };
 
+const renewalFields = {
+  /** `denied`: the lease belongs to another principal. */
+  state: enumOf({ alive: 0, missing: 1, denied: 2 }),
+  /** By the leader's running clock, at the time of the response. 0 unless the lease is alive. */
+  remainingMs: count,
+};
+export type Renewal = ValuesOf<typeof renewalFields>;
+
 /** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
 const written = withFastPath(
-  extended(
+  extendedTwice(
     frame(4, 'written', {
       requestId,
       code: writeCode,
@@ -118,6 +134,10 @@ const written = withFastPath(
       current: optionalRecord,
     }),
     slotOfSession,
+    {
+      /** For `keepLeases`, from `largeValuesProtocol` on: the state of each lease, in the order of the request. */
+      leases: listOf(row('lease', renewalFields), kvLimits.keptLeasesMax),
+    },
   ),
   (into, given) => {
     into.uint(given.requestId);
@@ -134,7 +154,7 @@ const written = withFastPath(
     count: from.uint(),
     current: readRecord(from),
   }),
-  ({ sessionSlot }) => sessionSlot === undefined,
+  ({ sessionSlot, leases }) => sessionSlot === undefined && leases === undefined,
 );
 export type WriteResponse = FrameOf<typeof written>;
 

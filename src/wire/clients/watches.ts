@@ -121,7 +121,7 @@ function readChanges(from: MessageReader): WatchedChange[] {
   for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.width) {
     found.push({
       key: from.byteString(kvLimits.keyBytesMax, 1),
-      value: from.binary(kvLimits.valueBytesMax),
+      value: from.binary(kvLimits.largeValueBytesMax),
       createRevision: from.uint(),
       version: from.uint(),
       leaseId: from.uint(),

@@ -53,6 +53,7 @@ function checkCommandLevel(
   const { commandLevels } = software;
   let level = commandLevels[kind];
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
+  if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
   if (found.isBySlot) level = Math.max(level, commandLevels.sessionSlot);
   checkKnownLevel(level, software, 'a command in the entry has');

@@ -29,8 +29,14 @@ type KeyOperation = PutOperation | DeleteOperation | DeleteRangeOperation;
 export const hasCondition = 1;
 /** Flag of a put: a lease id follows the condition. */
 export const hasLease = 2;
+/** Flags of a put: the key keeps its value, or its lease. */
+const keepsValue = 4;
+const keepsLease = 8;
+const keepFlags = keepsValue | keepsLease;
 /** Flag of a range: it has an end key. */
 export const hasEnd = 1;
+/** Flag of a range delete: the bulk limits apply. */
+const isBulk = 2;
 
 export const keyCodecs: {
   readonly [K in KeyOperation['kind']]: Codec<Extract<KeyOperation, { readonly kind: K }>>;
@@ -38,8 +44,11 @@ export const keyCodecs: {
   // u16 length of the key, u32 length of the value, key, value
   put: {
     number: 1,
-    flags: ({ condition, leaseId }) =>
-      (condition === undefined ? 0 : hasCondition) | (leaseId === undefined ? 0 : hasLease),
+    flags: ({ condition, leaseId, keepValue, keepLease }) =>
+      (condition === undefined ? 0 : hasCondition) |
+      (leaseId === undefined ? 0 : hasLease) |
+      (keepValue === true ? keepsValue : 0) |
+      (keepLease === true ? keepsLease : 0),
     size: ({ key, value, condition, leaseId }) =>
       6 + key.length + value.length + conditionBytes(condition) + leaseBytes(leaseId),
     write: (into, at, { key, value, condition, leaseId }) => {
@@ -56,22 +65,18 @@ export const keyCodecs: {
       const keyBytes = bytes.readUInt16LE(at);
       const valueBytes = bytes.readUInt32LE(at + 2);
       checkKey(keyBytes);
-      checkLength('value', valueBytes, kvLimits.valueBytesMax);
+      checkValue('value', valueBytes, found);
+      if ((flags & keepFlags) !== 0) checkKeepFlags(flags, valueBytes, found);
       checkAvailable(at, 6 + keyBytes + valueBytes, end);
-      const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~hasLease);
+      const next = checkCondition(
+        bytes,
+        at + 6 + keyBytes + valueBytes,
+        end,
+        flags & ~(hasLease | keepFlags),
+      );
       return checkLease(bytes, next, end, flags, found);
     },
-    read: (bytes, at, flags) => {
-      const valueAt = at + 6 + bytes.readUInt16LE(at);
-      const valueEnd = valueAt + bytes.readUInt32LE(at + 2);
-      const key = readText(bytes, at + 6, valueAt);
-      const value = bytes.subarray(valueAt, valueEnd);
-      if (flags === 0) return { kind: 'put', key, value };
-      const condition = readCondition(bytes, valueEnd);
-      if (flags === hasCondition) return { kind: 'put', key, value, condition };
-      if (flags === hasLease) return { kind: 'put', key, value, leaseId: readUint(bytes, valueEnd) };
-      return { kind: 'put', key, value, condition, leaseId: readUint(bytes, valueEnd + uintBytes) };
-    },
+    read: readPut,
   },
   // u16 length of the key, key
   delete: {
@@ -100,31 +105,69 @@ export const keyCodecs: {
   // u16 length of the start, u16 length of the end, start, end
   deleteRange: {
     number: 3,
-    flags: ({ end }) => (end === undefined ? 0 : hasEnd),
+    flags: ({ end, bulk }) => (end === undefined ? 0 : hasEnd) | (bulk === true ? isBulk : 0),
     size: ({ start, end }) => 4 + start.length + (end?.length ?? 0),
     write: (into, at, { start, end = '' }) => {
       into.writeUInt16LE(start.length, at);
       into.writeUInt16LE(end.length, at + 2);
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
-    check: (bytes, at, end, flags) => {
-      if (flags > hasEnd) malformed(`a deleteRange has invalid flags ${flags}`);
+    check: (bytes, at, end, flags, found) => {
+      if (flags > (hasEnd | isBulk)) malformed(`a deleteRange has invalid flags ${flags}`);
+      if ((flags & isBulk) !== 0) found.usesEtcdOption = true;
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-      if (flags === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
+      if ((flags & hasEnd) === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
       checkAvailable(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
     read: (bytes, at, flags) => {
       const startEnd = at + 4 + bytes.readUInt16LE(at);
-      const end = flags === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
-      return { kind: 'deleteRange', start: readText(bytes, at + 4, startEnd), end };
+      const end =
+        (flags & hasEnd) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
+      const start = readText(bytes, at + 4, startEnd);
+      return (flags & isBulk) === 0
+        ? { kind: 'deleteRange', start, end }
+        : { kind: 'deleteRange', start, end, bulk: true };
     },
   },
 };
+
+function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
+  if ((flags & keepFlags) !== 0) {
+    return {
+      ...readPut(bytes, at, flags & ~keepFlags),
+      ...((flags & keepsValue) === 0 ? {} : { keepValue: true }),
+      ...((flags & keepsLease) === 0 ? {} : { keepLease: true }),
+    };
+  }
+  const valueAt = at + 6 + bytes.readUInt16LE(at);
+  const valueEnd = valueAt + bytes.readUInt32LE(at + 2);
+  const key = readText(bytes, at + 6, valueAt);
+  const value = bytes.subarray(valueAt, valueEnd);
+  if (flags === 0) return { kind: 'put', key, value };
+  const condition = readCondition(bytes, valueEnd);
+  if (flags === hasCondition) return { kind: 'put', key, value, condition };
+  if (flags === hasLease) return { kind: 'put', key, value, leaseId: readUint(bytes, valueEnd) };
+  return { kind: 'put', key, value, condition, leaseId: readUint(bytes, valueEnd + uintBytes) };
+}
+
+function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeatures): void {
+  if ((flags & keepsValue) !== 0 && valueBytes > 0) malformed('a put keeps the value and also has one');
+  if ((flags & keepsLease) !== 0 && (flags & hasLease) !== 0)
+    malformed('a put keeps the lease and also has one');
+  found.usesEtcdOption = true;
+}
+
+/** Validates the length of a value that may be large. */
+export function checkValue(what: string, bytes: number, found: CommandFeatures): void {
+  if (bytes <= kvLimits.valueBytesMax) return;
+  checkLength(what, bytes, kvLimits.largeValueBytesMax);
+  found.usesEtcdOption = true;
+}
 
 function conditionBytes(condition: Condition | undefined): number {
   return condition === undefined ? 0 : uintBytes;

@@ -25,6 +25,8 @@ export interface CommandFeatures {
   ranges: number;
   /** The command attaches a key to a lease. */
   putsWithLease: boolean;
+  /** The command has a flag, a step or a value size of the etcd API. */
+  usesEtcdOption: boolean;
   isGuarded: boolean;
   isBySlot: boolean;
 }
@@ -35,6 +37,7 @@ export function newCommandFeatures(): CommandFeatures {
     transactions: 0,
     ranges: 0,
     putsWithLease: false,
+    usesEtcdOption: false,
     isGuarded: false,
     isBySlot: false,
   };

@@ -1,6 +1,6 @@
 // Codecs for the lease operations.
 //
-//   grantLease:   u64 leaseId, u64 ttlMs
+//   grantLease:   u64 leaseId, u64 ttlMs; flag 1: the lease is shared
 //   keepLeases:   u16 count, then `count` u64 leaseIds
 //   revokeLease:  u64 leaseId
 
@@ -23,29 +23,33 @@ import {
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
+const isShared = 1;
+
 export const leaseCodecs: {
   readonly [K in LeaseOperation['kind']]: Codec<Extract<LeaseOperation, { readonly kind: K }>>;
 } = {
   grantLease: {
     number: 11,
-    flags: () => 0,
+    flags: ({ shared }) => (shared === true ? isShared : 0),
     size: () => 2 * uintBytes,
     write: (into, at, { leaseId, ttlMs }) => {
       writeUint(into, at, leaseId);
       writeUint(into, at + uintBytes, ttlMs);
     },
-    check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a grantLease has invalid flags ${flags}`);
+    check: (bytes, at, end, flags, found) => {
+      if (flags > isShared) malformed(`a grantLease has invalid flags ${flags}`);
+      if (flags === isShared) found.usesEtcdOption = true;
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
-      checkTtl(readUint(bytes, at + uintBytes));
+      checkTtl(readUint(bytes, at + uintBytes), flags === isShared);
       return at + 2 * uintBytes;
     },
-    read: (bytes, at) => ({
+    read: (bytes, at, flags) => ({
       kind: 'grantLease',
       leaseId: readUint(bytes, at),
       ttlMs: readUint(bytes, at + uintBytes),
+      ...(flags === isShared ? { shared: true } : {}),
     }),
   },
   keepLeases: {
@@ -89,8 +93,9 @@ export const leaseCodecs: {
   },
 };
 
-function checkTtl(ttlMs: number): void {
-  const { leaseTtlMsMin, leaseTtlMsMax } = kvLimits;
+function checkTtl(ttlMs: number, shared: boolean): void {
+  const { leaseTtlMsMin } = kvLimits;
+  const leaseTtlMsMax = shared ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
   if (ttlMs >= leaseTtlMsMin && ttlMs <= leaseTtlMsMax) return;
   const message = `ttlMs must be ${leaseTtlMsMin} .. ${leaseTtlMsMax}, not ${ttlMs}`;
   throw new KvorumError('INVALID_ARGUMENT', message);

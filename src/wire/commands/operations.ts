@@ -31,19 +31,33 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     read: () => ({ kind: 'closeSession' }),
   },
   transaction: transactionCodec,
-  // u64 revision
+  // u64 revision; flag 1: the changes of that revision are kept
   compact: {
     number: 8,
-    flags: () => 0,
+    flags: ({ keepsChanges }) => (keepsChanges === true ? 1 : 0),
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
-    check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a compact has invalid flags ${flags}`);
+    check: (bytes, at, end, flags, found) => {
+      if (flags > 1) malformed(`a compact has invalid flags ${flags}`);
+      if (flags === 1) found.usesEtcdOption = true;
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       return at + uintBytes;
     },
-    read: (bytes, at) => ({ kind: 'compact', revision: readUint(bytes, at) }),
+    read: (bytes, at, flags) => ({
+      kind: 'compact',
+      revision: readUint(bytes, at),
+      ...(flags === 1 ? { keepsChanges: true } : {}),
+    }),
+  },
+  beginRevisions: {
+    number: 30,
+    flags: () => 0,
+    size: () => 0,
+    write: () => undefined,
+    check: (_bytes, at, _end, flags) =>
+      flags === 0 ? at : malformed(`a beginRevisions has invalid flags ${flags}`),
+    read: () => ({ kind: 'beginRevisions' }),
   },
   // u64 revision
   raiseRevision: {

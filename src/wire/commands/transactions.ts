@@ -8,6 +8,7 @@
 //   range:        u64 limit, u16 start length, u16 end length, start, end
 //   mutate:       like a put; the flags select the mutation, and the value is the operand
 //   putStamped:   like a put, with the prefix as its key
+//   readable:     u64 revision
 
 import { asBuffer, writeByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -26,6 +27,7 @@ import {
   checkKey,
   checkLease,
   checkLength,
+  checkValue,
   hasCondition,
   hasEnd,
   hasLease,
@@ -172,6 +174,20 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
         leaseId: readUint(bytes, at + keyValueBytes(prefix, value)),
       };
     },
+  },
+  readable: {
+    number: 31,
+    flags: () => 0,
+    size: () => uintBytes,
+    write: (into, at, { revision }) => writeUint(into, at, revision),
+    check: (bytes, at, end, flags, found) => {
+      if (flags !== 0) malformed(`a readable has invalid flags ${flags}`);
+      checkAvailable(at, uintBytes, end);
+      checkUint(bytes, at, 'revision', 1);
+      found.usesEtcdOption = true;
+      return at + uintBytes;
+    },
+    read: (bytes, at) => ({ kind: 'readable', revision: readUint(bytes, at) }),
   },
   transaction: {
     number: 5,
@@ -347,7 +363,7 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
   }
   checkAvailable(operandAt, 4, end);
   const valueBytes = bytes.readUInt32LE(operandAt);
-  checkLength('value compared', valueBytes, kvLimits.valueBytesMax);
+  checkValue('value compared', valueBytes, found);
   checkAvailable(operandAt, 4 + valueBytes, end);
   return operandAt + 4 + valueBytes;
 }

@@ -1,5 +1,8 @@
 // The compaction commands. From this entry on, no replica serves versions superseded before the given
 // revision. Each replica deletes them from its store later, independently (gc.ts).
+//
+// A compaction that keeps the changes of its revision lets a watch start at the oldest readable revision, as
+// etcd clients expect (etcd#18089). One that does not frees the space of everything deleted so far.
 
 import type { CompactOperation, CompactHistoryCommand } from '../../commands.js';
 import type { LeaderCommandRule, OperationRule } from '../rule.js';
@@ -13,17 +16,20 @@ export const compact: OperationRule<CompactOperation> = {
     // Compaction changes no live key.
   },
 
-  apply({ change }, context, { revision }) {
+  apply({ change }, context, { revision, keepsChanges = false }) {
     if (revision > change.revision) return change.result('CONFLICT', 0);
-    change.compact(revision);
+    const rises = revision > change.compactedRevision;
+    change.compact(revision, keepsChanges);
     context.effects.number(change.compactedRevision);
-    return change.result('OK', 0);
+    if (keepsChanges) context.effects.number(change.prunedRevision);
+    return change.result('OK', keepsChanges && rises ? 1 : 0);
   },
 };
 
 export const compactHistory: LeaderCommandRule<CompactHistoryCommand> = {
-  apply({ change }, context, { revision }) {
-    change.compact(Math.min(revision, change.revision));
+  apply({ change, software }, context, { revision }) {
+    const keepsChanges = software.commandLevels.etcdOption <= context.formatLevel;
+    change.compact(Math.min(revision, change.revision), keepsChanges);
     context.effects.number(change.compactedRevision);
     return change.result('OK', 0);
   },

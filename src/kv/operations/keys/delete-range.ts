@@ -4,7 +4,10 @@
 import { assert } from '../../../base/assert.js';
 import type { DeleteRangeOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
-import { RangePrefetch } from './range-prefetch.js';
+import { bulkLimits, RangePrefetch } from './range-prefetch.js';
+
+/** A bulk delete yields after this many keys. Each takes a few microseconds. */
+const bulkKeysPerTickMax = 1_000;
 
 export const deleteRange: OperationRule<DeleteRangeOperation> = {
   growsStore: () => false,
@@ -16,15 +19,16 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
   },
 
   needs({ memtables }, context, operation) {
-    context.load ??= new RangePrefetch(memtables, operation);
+    context.load ??= new RangePrefetch(memtables, operation, operation.bulk === true ? bulkLimits : {});
     return context.load.needs();
   },
 
-  apply({ change }, context) {
+  apply({ change }, context, { bulk }) {
     assert(context.load instanceof RangePrefetch, 'the keys of a delete range were not loaded');
     const { found, tooLarge } = context.load;
     if (tooLarge) return change.result('TOO_LARGE', found.length);
-    for (const { key, head } of found) change.delete(key, head);
-    return change.result('OK', change.count);
+    const next = bulk === true ? found.slice(change.count, change.count + bulkKeysPerTickMax) : found;
+    for (const { key, head } of next) change.delete(key, head);
+    return change.count < found.length ? undefined : change.result('OK', change.count);
   },
 };

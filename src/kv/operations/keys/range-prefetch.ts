@@ -11,11 +11,15 @@ import type { Prefetch } from '../prefetch.js';
 
 /** The minimum fetch size, since many stored keys may be deleted in the memtables. */
 const fetchKeysMin = 1_000;
+/** The maximum fetch size, which bounds the time that one merge takes. */
+const fetchKeysMax = kvLimits.commandKeysMax + 1;
 const nothing: KeySpan = { start: '', end: '' };
 
 export interface RangePrefetchOptions {
   /** Defaults to the key limit of one command. */
   readonly keysMax?: number;
+  /** The limit on the total length of the keys. Defaults to that of one command. */
+  readonly bytesMax?: number;
   /** Scan in descending order. Defaults to false. */
   readonly reverse?: boolean;
   /**
@@ -24,11 +28,17 @@ export interface RangePrefetchOptions {
   readonly deletedAfter?: Revision;
 }
 
+export const bulkLimits = {
+  keysMax: kvLimits.bulkDeleteKeysMax,
+  bytesMax: kvLimits.bulkDeleteBytesMax,
+} as const satisfies RangePrefetchOptions;
+
 export class RangePrefetch implements Prefetch {
   private readonly memtables: Memtables;
   private readonly span: KeySpan;
   private readonly hold: Hold;
   private readonly keysMax: number;
+  private readonly bytesMax: number;
   private readonly reverse: boolean;
   private readonly deletedAfter: Revision | undefined;
   /** The `L/` records of the current slice, held while its tombstones are fetched. */
@@ -43,6 +53,7 @@ export class RangePrefetch implements Prefetch {
   constructor(memtables: Memtables, range: KeySpan, plan: RangePrefetchOptions = {}) {
     this.memtables = memtables;
     this.keysMax = plan.keysMax ?? kvLimits.commandKeysMax;
+    this.bytesMax = plan.bytesMax ?? kvLimits.commandBytesMax;
     this.reverse = plan.reverse ?? false;
     this.deletedAfter = plan.deletedAfter;
     this.span = { start: range.start, end: range.end };
@@ -60,11 +71,16 @@ export class RangePrefetch implements Prefetch {
     return this.overLimit;
   }
 
+  /** The total length of the keys in `found`. */
+  get foundBytes(): number {
+    return this.keyBytes;
+  }
+
   /** What must be fetched from the store next; `undefined` when `found` is final. */
   needs(): StoreRange | undefined {
     const { start, end } = this.remaining;
     if (this.overLimit || (end !== undefined && start >= end)) return undefined;
-    const wanted = Math.max(this.keysMax + 1 - this.found.length, fetchKeysMin);
+    const wanted = Math.min(Math.max(this.keysMax + 1 - this.found.length, fetchKeysMin), fetchKeysMax);
     return this.live === undefined
       ? liveRange(start, end, wanted, this.reverse)
       : tombstoneRange(start, end, wanted, this.reverse);
@@ -101,7 +117,7 @@ export class RangePrefetch implements Prefetch {
       if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;
       this.found.push(candidate);
       this.keyBytes += candidate.key.length;
-      if (this.found.length > this.keysMax || this.keyBytes > kvLimits.commandBytesMax) {
+      if (this.found.length > this.keysMax || this.keyBytes > this.bytesMax) {
         this.overLimit = true;
         return;
       }

@@ -51,6 +51,7 @@ class WriteSet {
         return this.deleteRange(step);
       case 'get':
       case 'range':
+      case 'readable':
         return undefined;
       case 'transaction':
         return this.addTransaction(step);

@@ -14,6 +14,7 @@ import {
   type LeaseId,
   type MutateStep,
   type PrincipalName,
+  type PutOperation,
   type RangeStep,
   type Revision,
   type TransactionOperation,
@@ -23,13 +24,13 @@ import type { Head } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
 import { existingOf } from '../keys/condition.js';
-import { RangePrefetch, type RangePrefetchOptions } from '../keys/range-prefetch.js';
+import { bulkLimits, RangePrefetch, type RangePrefetchOptions } from '../keys/range-prefetch.js';
 import type { Prefetch, Needed } from '../prefetch.js';
 import { numberHolds, valueHolds } from './compare.js';
 import type { KeyCount } from './key-count.js';
 import { mutated } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
-import { sequentialKey } from './sequential-keys.js';
+import { sequentialKey, sequentialWritesMax } from './sequential-keys.js';
 import { isSpan, isWithin, type PlainStep } from './walk.js';
 
 /** One key that is written: its new value, or `undefined` where it is deleted. */
@@ -41,7 +42,7 @@ export interface PlannedWrite {
 
 /** The reason why a transaction is rejected as a whole. */
 export interface PlanRejection {
-  readonly code: Extract<CachedCode, 'INVALID_ARGUMENT'> | LeaseRejection;
+  readonly code: Extract<CachedCode, 'INVALID_ARGUMENT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
   /** The index of the failing step among the steps of the branches taken. */
   readonly step: number;
 }
@@ -72,6 +73,11 @@ export class Plan implements Prefetch {
   /** The number of steps planned so far, not counting nested transactions themselves. */
   private steps = 0;
   private rejected: PlanRejection | undefined;
+  /** The first `readable` step that failed. As in etcd, it counts only if no write is rejected. */
+  private unreadable: PlanRejection | undefined;
+  /** What the bulk deletes have found so far. */
+  private bulkKeys = 0;
+  private bulkBytes = 0;
   private readonly memtables: Memtables;
   private readonly leases: Pick<LeaseTable, 'checkAttach'>;
   private readonly principal: PrincipalName | undefined;
@@ -120,7 +126,7 @@ export class Plan implements Prefetch {
 
   /** The number of keys examined so far. */
   get keys(): number {
-    return this.count.keys;
+    return this.count.keys + this.bulkKeys;
   }
 
   /** Whether the transaction exceeds the limits of one command. If so, it has no effect. */
@@ -158,6 +164,9 @@ export class Plan implements Prefetch {
 
   private *decide(): Generator<Needed, void, void> {
     yield* this.planTransaction(this.operation);
+    this.rejected ??= this.unreadable;
+    if (this.sequential.size > 0 && this.bulkKeys > 0)
+      this.isOver ||= this.writes.length > sequentialWritesMax;
     if (this.sequential.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
@@ -204,6 +213,7 @@ export class Plan implements Prefetch {
   private *planStep(step: PlainStep): Generator<Needed, void, void> {
     switch (step.kind) {
       case 'put':
+        if (step.keepValue === true || step.keepLease === true) return yield* this.rewrite(step);
         this.count.use(step.key);
         this.attach(step.key, step.leaseId);
         this.writes.push(step);
@@ -226,8 +236,14 @@ export class Plan implements Prefetch {
         this.count.use(step.key);
         this.writes.push({ key: step.key, value: undefined });
         return;
-      case 'deleteRange':
-        for (const { key } of (yield* this.loadAll(step)).found) this.writes.push({ key, value: undefined });
+      case 'deleteRange': {
+        const { found } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadAll(step);
+        for (const { key } of found) this.writes.push({ key, value: undefined });
+        return;
+      }
+      case 'readable':
+        if (step.revision > this.newest) this.unreadable ??= { code: 'FUTURE_REVISION', step: this.steps };
+        if (step.revision < this.compacted) this.unreadable ??= { code: 'COMPACTED', step: this.steps };
         return;
       case 'get': {
         const head = existingOf(yield* this.head(step.key));
@@ -250,6 +266,21 @@ export class Plan implements Prefetch {
     this.leased.set(leaseId, others + 1);
     const code = this.leases.checkAttach(leaseId, key, this.principal, others);
     if (code !== undefined) this.rejected ??= { code, step: this.steps };
+  }
+
+  /** Plans a put that keeps the key's value, its lease or both. */
+  private *rewrite(step: PutOperation): Generator<Needed, void, void> {
+    const { key } = step;
+    const head = existingOf(yield* this.head(key));
+    if (head === undefined) {
+      this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
+      return;
+    }
+    this.attach(key, step.leaseId);
+    const value =
+      step.keepValue === true ? yield* this.valueOf({ key, head, version: undefined }) : step.value;
+    this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
+    this.putBytes.set(key, key.length + value.length);
   }
 
   private *mutate(step: MutateStep): Generator<Needed, void, void> {
@@ -327,6 +358,19 @@ export class Plan implements Prefetch {
 
   private *loadAll(span: KeySpan): Generator<Needed, RangePrefetch, void> {
     const load = yield* this.load(span, {});
+    this.isOver ||= load.tooLarge;
+    return load;
+  }
+
+  private *loadBulk(span: KeySpan): Generator<Needed, RangePrefetch, void> {
+    const left = {
+      keysMax: bulkLimits.keysMax - this.bulkKeys,
+      bytesMax: bulkLimits.bytesMax - this.bulkBytes,
+    };
+    const load = new RangePrefetch(this.memtables, span, left);
+    yield* this.fetch(load);
+    this.bulkKeys += load.found.length;
+    this.bulkBytes += load.foundBytes;
     this.isOver ||= load.tooLarge;
     return load;
   }

@@ -5,6 +5,8 @@ import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 
 const subDigits = 4;
+/** The number of writes in one revision that a sequential key can tell apart. */
+export const sequentialWritesMax = 16 ** subDigits;
 const revisionDigits = kvLimits.stampBytes - subDigits;
 
 export function sequentialKey(prefix: ByteString, revision: Revision, sub: number): ByteString {

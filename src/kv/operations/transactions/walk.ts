@@ -79,6 +79,8 @@ function visitStep(step: TransactionStep, visitor: TouchVisitor): void {
     case 'range':
       visitor.range('read', step.start, step.end);
       return;
+    case 'readable':
+      return;
     case 'transaction':
       visitTransaction(step, visitor);
       return;

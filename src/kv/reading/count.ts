@@ -1,0 +1,146 @@
+// Counts the keys of a range at one revision. While all later writes are still in the memtables, a stored key
+// that no memtable has changed existed at that revision, so the store is asked for keys only. At an older
+// revision each key's head decides, and the rest of the range is scanned.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Done } from '../../base/env.js';
+import type { KeySpan, Revision } from '../commands.js';
+import type { Memtables } from '../memtables.js';
+import { failureOf } from '../records/failure.js';
+import { liveRange, withoutPrefix, type Head } from '../records/schema.js';
+import { firstLinkBack, nextLinkBack } from '../records/version-record.js';
+import { recordsBytes, type StoreRecord } from '../store.js';
+import { isOvertaken, sliceKeysMax } from './pages.js';
+import { revisionError } from './reads.js';
+import { isEmpty, isOneKey, scan, type Pace, type ScanSource } from './scan.js';
+
+export interface CountQuery {
+  readonly start: ByteString;
+  /** Exclusive; `undefined`: to the last key. */
+  readonly end: ByteString | undefined;
+  /** 0 means the current revision. */
+  readonly revision: Revision;
+}
+
+/** The number of keys at a revision. */
+export interface Counted {
+  readonly revision: Revision;
+  readonly count: number;
+}
+
+/** The limits of one slice of keys, which takes about a millisecond of the event loop. */
+const keySliceKeys = 4_000;
+const keySliceBytes = 524_288;
+const scanBatchBytes = 1_048_576;
+
+/** See `StateMachine.count`. */
+export function countKeys(
+  source: ScanSource,
+  query: CountQuery,
+  pace: Pace,
+  done: (error: Error | undefined, counted: Counted) => void,
+): void {
+  const revision = query.revision === 0 ? source.newestRevision() : query.revision;
+  const counter: KeyCounter = new KeyCounter(source, revision, pace, (error) => {
+    if (isOvertaken(query, error)) countKeys(source, query, pace, done);
+    else done(error, { revision, count: counter.count });
+  });
+  counter.add({ start: query.start, end: query.end });
+}
+
+class KeyCounter {
+  count = 0;
+  private readonly source: ScanSource;
+  private readonly revision: Revision;
+  private readonly pace: Pace;
+  private readonly done: Done;
+
+  constructor(source: ScanSource, revision: Revision, pace: Pace, done: Done) {
+    this.source = source;
+    this.revision = revision;
+    this.pace = pace;
+    this.done = done;
+  }
+
+  /** Adds the keys of a span to the count, one slice at a time. */
+  add(span: KeySpan): void {
+    const { source, revision } = this;
+    const { store, memtables } = source;
+    const isRecent =
+      revision === source.newestRevision() || revision + 1 >= (memtables.unflushedFrom ?? Infinity);
+    if (!isRecent || isEmpty(span) || isOneKey(span) || this.rejection() !== undefined)
+      return this.scan(span);
+    const hold = memtables.openHold();
+    const range = {
+      ...liveRange(span.start, span.end, keySliceKeys, false),
+      bytesMax: keySliceBytes,
+      keysOnly: true,
+    };
+    store.fetchRange(range, (error, stored) => {
+      let next: ByteString | undefined;
+      const failure = error ?? this.rejection() ?? failureOf(() => void (next = this.addSlice(span, stored)));
+      memtables.closeHold(hold);
+      if (failure !== undefined || next === undefined) return this.done(failure);
+      const rest = { start: next, end: span.end };
+      this.pace((aborted) => (aborted === undefined ? this.add(rest) : this.done(aborted)), 0);
+    });
+  }
+
+  /** Counts the first keys of a span. Returns the start of the remainder, if there is one. */
+  private addSlice(span: KeySpan, stored: readonly StoreRecord[]): ByteString | undefined {
+    const { memtables } = this.source;
+    const last = stored.at(-1);
+    const isFull = stored.length >= keySliceKeys || recordsBytes(stored) >= keySliceBytes;
+    let next = last !== undefined && isFull ? `${withoutPrefix(last.key)}\x00` : undefined;
+    const changed = memtables.keysInMemory({ start: span.start, end: next ?? span.end }, keySliceKeys, false);
+    if (changed.length === keySliceKeys) next = `${changed.at(-1)}\x00`;
+    this.count += next === undefined ? stored.length : countBelow(stored, next);
+    for (const key of changed) {
+      const record = stored[countBelow(stored, key)];
+      if (record !== undefined && withoutPrefix(record.key) === key) this.count--;
+      if (existedAt(memtables, key, memtables.headInMemory(key), this.revision)) this.count++;
+    }
+    return next;
+  }
+
+  private scan(span: KeySpan): void {
+    const { source, revision, pace } = this;
+    const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
+    const visit = (): boolean => {
+      this.count++;
+      return true;
+    };
+    scan(source, { span, reverse: false, revision, wants: 'nothing', ...limits, pace }, visit, this.done);
+  }
+
+  private rejection(): Error | undefined {
+    return revisionError(this.revision, this.source.newestRevision(), this.source.compactedRevision());
+  }
+}
+
+/** The number of `L/` records whose key is below `key`. */
+function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
+  let [low, high] = [0, stored.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (withoutPrefix((stored[middle] as StoreRecord).key) < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Whether the key existed at `revision`. Reads only versions after it, and those are in memory. */
+function existedAt(
+  memtables: Memtables,
+  key: ByteString,
+  head: Head | undefined,
+  revision: Revision,
+): boolean {
+  if (head === undefined) return false;
+  if (head.modRevision <= revision) return !head.deleted;
+  if (!head.deleted && head.createRevision <= revision) return true;
+  let link = firstLinkBack(head, revision);
+  while (link.revision > revision)
+    link = nextLinkBack(memtables.version(key, link.revision, link.sub), revision);
+  return link.revision !== 0;
+}
