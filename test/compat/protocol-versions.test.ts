@@ -51,7 +51,7 @@ describe('this client', () => {
       1,
       encodeClientFrames([{ ...clientHello, protocolMin: 8, protocolMax: 9 } as typeof clientHello]),
     );
-    expect(mismatchInCloseReason(world.closed.get(1) ?? '')?.details['theirs']).toEqual([3, 3]);
+    expect(mismatchInCloseReason(world.closed.get(1) ?? '')?.details['theirs']).toEqual([3, 4]);
     expect(mismatchInCloseReason('PROTOCOL: a second hello on one connection')).toBeUndefined();
   });
 });

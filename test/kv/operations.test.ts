@@ -65,12 +65,12 @@ describe('put and delete', () => {
     const longest = 'k'.repeat(kvLimits.keyBytesMax);
     expect(bench.run(put(longest, 'v')).code).toBe('OK');
     expect(bench.run(put(`${longest}k`, 'v'))).toEqual({ code: 'TOO_LARGE', revision: 1, count: 0 });
-    const value = new Uint8Array(kvLimits.valueBytesMax + 1);
+    const value = new Uint8Array(kvLimits.largeValueBytesMax + 1);
     expect(bench.run({ kind: 'put', key: 'a', value }).code).toBe('TOO_LARGE');
     expect(bench.run({ kind: 'put', key: 'a', value: value.subarray(1) }).code).toBe('OK');
     bench.write();
     bench.restart();
-    expect(bench.machine.get('a')?.value.length).toBe(kvLimits.valueBytesMax);
+    expect(bench.machine.get('a')?.value.length).toBe(kvLimits.largeValueBytesMax);
     expect(bench.machine.get(longest)?.modRevision).toBe(1);
   });
 });

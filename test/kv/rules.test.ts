@@ -80,7 +80,15 @@ describe('operations', () => {
   });
 
   it('and leader commands each have a supported format level', () => {
-    const laterParts = ['putWithLease', 'guard', 'principal', 'sessionSlot', 'deadlinePages', 'distinctKeys'];
+    const laterParts = [
+      'putWithLease',
+      'guard',
+      'principal',
+      'sessionSlot',
+      'deadlinePages',
+      'distinctKeys',
+      'etcdOption',
+    ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());
     expect(Math.max(...Object.values(commandLevels))).toBeLessThanOrEqual(formatLevels.max);

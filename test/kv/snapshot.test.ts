@@ -240,7 +240,7 @@ describe('the writer rejects', () => {
 
   it.each([
     ['a gap', (records: StoreRecord[]) => records.toSpliced(3, 1), /V\/5\.0 does not directly follow 3\.0/],
-    ['a missing beginning', (records: StoreRecord[]) => records.slice(1), /does not directly follow 0\.0/],
+    ['a missing beginning', (records: StoreRecord[]) => records.slice(2), /does not directly follow 0\.0/],
     [
       'a record twice',
       (records: StoreRecord[]) => records.toSpliced(2, 0, ...records.slice(2, 3)),

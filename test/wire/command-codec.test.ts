@@ -110,7 +110,7 @@ describe('commands', () => {
     const longest = of({
       kind: 'put',
       key,
-      value: new Uint8Array(kvLimits.valueBytesMax),
+      value: new Uint8Array(kvLimits.largeValueBytesMax),
       condition: { kind: 'modRevision', revision: 2 ** 53 - 1 },
     });
     const bytes = encodeCommand(longest);
@@ -121,8 +121,8 @@ describe('commands', () => {
     expect(key1).toMatchObject({ code: 'TOO_LARGE', details: { bytes: 4_097, bytesMax: 4_096 } });
     expect(key1?.message).toContain('the key has 4097 bytes, over the limit of 4096');
     expect(refusal({ kind: 'delete', key: key + 'x' })?.code).toBe('TOO_LARGE');
-    const value1 = refusal({ kind: 'put', key: 'k', value: new Uint8Array(kvLimits.valueBytesMax + 1) });
-    expect(value1?.message).toContain('the value has 1048577 bytes, over the limit of 1048576');
+    const value1 = refusal({ kind: 'put', key: 'k', value: new Uint8Array(kvLimits.largeValueBytesMax + 1) });
+    expect(value1?.message).toContain('the value has 1572865 bytes, over the limit of 1572864');
     const value2 = refusal({ kind: 'put', key: 'k', value: new Uint8Array(3_000_000) });
     expect(value2).toMatchObject({ code: 'TOO_LARGE' });
     // Just after the longest key is a bound that paging needs.

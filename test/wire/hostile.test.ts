@@ -225,7 +225,7 @@ describe('a hello', () => {
       expect(errorOf(() => decode(newer))).toMatchObject({
         code: 'PROTOCOL',
         message:
-          'malformed message: frame 0: the other side speaks protocol versions 4 .. 7, ' +
+          'malformed message: frame 0: the other side speaks protocol versions 5 .. 8, ' +
           `${own}; upgrade this one`,
       });
       const older = packValue([[1, 1, 2, 0, text, 'more']]);
