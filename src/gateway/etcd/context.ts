@@ -1,0 +1,93 @@
+// What all etcd services of one node share: the backend, the settings, response headers and call deadlines.
+
+import { createHash } from 'node:crypto';
+import type { Millis } from '../../base/env.js';
+import type { Revision } from '../../kv/commands.js';
+import type { Backend, Call, ClusterInfo } from '../backend.js';
+import { etcdErrors } from './errors.js';
+import type { MessageInit } from './proto/schema.js';
+import type { EtcdCall } from './service.js';
+
+export interface EtcdSettings {
+  /** Operations in one transaction, counted as etcd does. */
+  readonly txnOpsMax: number;
+  /** The silence after which a watch with `progress_notify` gets a progress notification. */
+  readonly progressMs: Millis;
+  /** How long a call with `hasleader` waits for a leader. */
+  readonly electionTimeoutMs: Millis;
+  /** Whether the node's address speaks TLS. */
+  readonly isSecure: boolean;
+}
+
+export type Header = MessageInit<'ResponseHeader'>;
+
+/** The version that the API reports. Clients enable features by it. */
+export const etcdVersion = '3.5.30';
+
+/** The longest wait for a write or for one step of a read, as in etcd. */
+export const stepTimeoutMs = 7_000;
+
+export class EtcdContext {
+  readonly backend: Backend;
+  readonly settings: EtcdSettings;
+  /**
+   * The highest revision in any header from this node. Serializable reads wait for it, because a forwarded
+   * write can be acknowledged before this node has applied it.
+   */
+  reportedRevision: Revision = 0;
+  private term = 0;
+  private ids: { readonly cluster: bigint; readonly member: bigint } | undefined;
+
+  constructor(backend: Backend, settings: EtcdSettings) {
+    this.backend = backend;
+    this.settings = settings;
+  }
+
+  /** Throws "server stopped" while the node is not a running member. */
+  cluster(): ClusterInfo {
+    const cluster = this.backend.cluster();
+    if (cluster === undefined) throw etcdErrors.stopped;
+    return cluster;
+  }
+
+  /** etcd's id of a member. */
+  memberIdOf(nodeId: string): bigint {
+    return idOf(`${this.cluster().clusterId}/${nodeId}`);
+  }
+
+  /** A response header. Default: at this node's applied revision. Never throws once a call has been admitted. */
+  header(revision: Revision = this.backend.cluster()?.revision ?? this.reportedRevision): Header {
+    const cluster = this.backend.cluster();
+    if (cluster !== undefined) {
+      this.ids ??= { cluster: idOf(cluster.clusterId), member: this.memberIdOf(cluster.nodeId) };
+      // Patroni abandons a node whose term is lower than one it has seen.
+      this.term = Math.max(this.term, cluster.term);
+    }
+    this.reportedRevision = Math.max(this.reportedRevision, revision);
+    return { cluster_id: this.ids?.cluster, member_id: this.ids?.member, revision, raft_term: this.term };
+  }
+
+  /**
+   * The options for the next backend call on behalf of `call`. Throws if the call is cancelled or overdue. A
+   * backend call is not aborted once it has started, so a cancelled call keeps its slot until its work ends.
+   */
+  step(call: EtcdCall): Call {
+    if (call.isCancelled) throw etcdErrors.cancelled;
+    const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
+    if (leftMs <= 0) throw etcdErrors.timedOut;
+    return { principal: call.principal, timeoutMs: Math.min(leftMs, stepTimeoutMs) };
+  }
+
+  nowMs(): Millis {
+    return this.backend.env.clock.nowMs();
+  }
+
+  sleep(delayMs: Millis): Promise<void> {
+    return new Promise((resolve) => this.backend.env.timers.set(delayMs, resolve));
+  }
+}
+
+/** 64 bits that identify `name`. Never 0, which etcd's clients read as "none". */
+function idOf(name: string): bigint {
+  return createHash('sha256').update(name).digest().readBigUInt64BE() || 1n;
+}

@@ -1,0 +1,196 @@
+// Encodes and decodes messages in protobuf's binary format. Decoding skips unknown fields and stops at the
+// limits on depth and field count, so its cost is bounded for any input.
+
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import { assertNever } from '../../../base/assert.js';
+import { fromByteString, toByteString } from '../../../base/bytes.js';
+import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
+import {
+  decodeLimits,
+  isOmitted,
+  schemaOf,
+  setField,
+  type AnyMessage,
+  type Field,
+  type FieldType,
+  type Message,
+  type MessageInit,
+  type MessageName,
+  type Schema,
+} from './schema.js';
+
+/** The shared writer is replaced after a larger message, so that it does not retain a large buffer. */
+const retainedBytesMax = 1_048_576;
+let sharedWriter: BinaryWriter | undefined;
+
+/** Events are encoded once for all watchers that receive the same object. */
+const encodedEvents = new WeakMap<object, Uint8Array>();
+
+/** Encodes a message after `prefix`, which lets the caller add framing without another copy. */
+export function encodeMessage<Name extends MessageName>(
+  name: Name,
+  message: MessageInit<Name>,
+  prefix?: Uint8Array,
+): Uint8Array {
+  const writer = sharedWriter ?? new BinaryWriter();
+  sharedWriter = undefined;
+  if (prefix !== undefined) writer.raw(prefix);
+  writeFields(writer, schemaOf(name), message);
+  const bytes = writer.finish();
+  if (bytes.length <= retainedBytesMax) sharedWriter = writer;
+  return bytes;
+}
+
+/** Marks an event that several watchers will receive. It must not be changed afterwards. */
+export function shareEvent(event: MessageInit<'Event'>): void {
+  if (!encodedEvents.has(event)) encodedEvents.set(event, encodeMessage('Event', event));
+}
+
+function writeFields(writer: BinaryWriter, schema: Schema, message: Readonly<AnyMessage>): void {
+  for (const field of schema.fields) {
+    const value = message[field.name];
+    if (isOmitted(field, value)) continue;
+    if (!field.isRepeated) writeField(writer, field, value);
+    else for (const item of value as readonly unknown[]) writeField(writer, field, item);
+  }
+}
+
+function writeField(writer: BinaryWriter, { number, type }: Field, value: unknown): unknown {
+  writer.tag(number, wireTypeOf(type));
+  switch (type.kind) {
+    case 'bool':
+      return writer.bool(value as boolean);
+    case 'uint32':
+    case 'int64':
+    case 'uint64':
+      // The 64-bit writers go through BigInt, which is much slower.
+      return (value as number) >>> 0 === value ? writer.uint32(value) : writer.int64(BigInt(value as number));
+    case 'bigInt64':
+      return writer.int64(value as bigint);
+    case 'bigUint64':
+      return writer.uint64(value as bigint);
+    case 'enum':
+      return writer.int32(typeof value === 'number' ? value : type.names.indexOf(value as string));
+    case 'string':
+      return writer.string(value as string);
+    case 'bytes':
+      return writer.bytes(value as Uint8Array);
+    case 'key':
+      return writer.bytes(fromByteString(value as string));
+    case 'message': {
+      const encoded = type.name === 'Event' ? encodedEvents.get(value as object) : undefined;
+      if (encoded !== undefined) return writer.bytes(encoded);
+      writeFields(writer.fork(), schemaOf(type.name), value as AnyMessage);
+      return writer.join();
+    }
+    default:
+      return assertNever(type);
+  }
+}
+
+function wireTypeOf({ kind }: FieldType): WireType {
+  const hasLength = kind === 'message' || kind === 'key' || kind === 'bytes' || kind === 'string';
+  return hasLength ? WireType.LengthDelimited : WireType.Varint;
+}
+
+/** Decodes a message. Its `bytes` fields are views into the input. Throws an `EtcdError` if it is malformed. */
+export function decodeMessage<Name extends MessageName>(
+  name: Name,
+  bytes: Uint8Array,
+  fieldsMax: number = decodeLimits.fieldsMax,
+): Message<Name> {
+  try {
+    return new Decoder(bytes, fieldsMax).readMessage(schemaOf(name), bytes.length, 1) as Message<Name>;
+  } catch (error) {
+    if (error instanceof EtcdError) throw error;
+    throw new EtcdError(grpcCodes.INTERNAL, `grpc: cannot decode ${name}: ${(error as Error).message}`);
+  }
+}
+
+class Decoder {
+  private readonly reader: BinaryReader;
+  private fieldsLeft: number;
+
+  constructor(bytes: Uint8Array, fieldsMax: number) {
+    this.reader = new BinaryReader(bytes);
+    this.fieldsLeft = fieldsMax;
+  }
+
+  /** Reads fields up to offset `end`. A message that occurs twice is merged into `earlier`. */
+  readMessage(schema: Schema, end: number, depth: number, earlier?: AnyMessage): AnyMessage {
+    if (depth > decodeLimits.depthMax) throw etcdErrors.tooManyOperations;
+    const { reader } = this;
+    const message = earlier ?? { ...schema.empty };
+    while (reader.pos < end) {
+      this.countField();
+      const [number, wireType] = reader.tag();
+      const field = schema.byNumber[number];
+      if (field === undefined) {
+        // No proto3 message has groups, and their fields would not be counted.
+        if (wireType === WireType.StartGroup) throw new Error(`field ${number} is a group`);
+        reader.skip(wireType, number);
+      } else if (wireType === wireTypeOf(field.type)) {
+        const current = field.isRepeated ? undefined : message[field.name];
+        setField(schema, message, field, this.readValue(field.type, end, depth, current));
+      } else if (field.isRepeated && wireType === WireType.LengthDelimited) {
+        this.readPacked(schema, message, field, this.readEnd(end));
+      } else {
+        throw new Error(`field ${field.name} has wire type ${wireType}`);
+      }
+    }
+    if (reader.pos > end) throw new Error('a field extends beyond its message');
+    return message;
+  }
+
+  private readPacked(schema: Schema, message: AnyMessage, field: Field, end: number): void {
+    while (this.reader.pos < end) {
+      this.countField();
+      setField(schema, message, field, this.readValue(field.type, end, 0, undefined));
+    }
+    if (this.reader.pos > end) throw new Error(`field ${field.name} ends within a value`);
+  }
+
+  private readValue(type: FieldType, end: number, depth: number, current: unknown): unknown {
+    const { reader } = this;
+    switch (type.kind) {
+      case 'bool':
+        return reader.bool();
+      case 'uint32':
+        return reader.uint32();
+      case 'int64':
+        return Number(reader.int64());
+      case 'uint64':
+        return Number(reader.uint64());
+      case 'bigInt64':
+        return BigInt(reader.int64());
+      case 'bigUint64':
+        return BigInt(reader.uint64());
+      case 'enum': {
+        const number = reader.int32();
+        return type.names[number] ?? number;
+      }
+      case 'string':
+        return reader.string();
+      case 'bytes':
+        return reader.bytes();
+      case 'key':
+        return toByteString(reader.bytes());
+      case 'message':
+        return this.readMessage(schemaOf(type.name), this.readEnd(end), depth + 1, current as AnyMessage);
+      default:
+        return assertNever(type);
+    }
+  }
+
+  /** Reads a length and returns the offset at which the value ends. */
+  private readEnd(outerEnd: number): number {
+    const length = this.reader.uint32();
+    const end = this.reader.pos + length;
+    if (end > outerEnd) throw new Error('a field extends beyond its message');
+    return end;
+  }
+
+  private countField(): void {
+    if (--this.fieldsLeft < 0) throw etcdErrors.requestTooLarge;
+  }
+}

@@ -1,0 +1,64 @@
+// The requests of a streaming call, between the transport that receives them and the handler that reads them.
+
+/** Told to stop reading from the client while requests wait, which bounds the queue. */
+export interface RequestSource {
+  pause(): void;
+  resume(): void;
+}
+
+export class RequestQueue<Request> implements AsyncIterable<Request> {
+  private readonly source: RequestSource | undefined;
+  private waiting: Request[] = [];
+  private waitingBytes = 0;
+  private readingBytes = 0;
+  private isEnded = false;
+  private isDiscarded = false;
+  private wake: (() => void) | undefined;
+
+  constructor(source?: RequestSource) {
+    this.source = source;
+  }
+
+  /** The encoded size of the requests that the handler has not finished with. */
+  get heldBytes(): number {
+    return this.waitingBytes + this.readingBytes;
+  }
+
+  push(request: Request, bytes = 0): void {
+    if (this.isEnded) return;
+    this.waiting.push(request);
+    this.waitingBytes += bytes;
+    if (this.wake === undefined) this.source?.pause();
+    else this.wake();
+  }
+
+  /** No more requests follow. */
+  end(): void {
+    this.isEnded = true;
+    this.wake?.();
+  }
+
+  /** Ends the queue without delivering the waiting requests. */
+  discard(): void {
+    this.isDiscarded = true;
+    this.waiting = [];
+    this.waitingBytes = 0;
+    this.end();
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterator<Request> {
+    while (this.waiting.length > 0 || !this.isEnded) {
+      if (this.waiting.length === 0) {
+        await new Promise<void>((resolve) => {
+          this.wake = resolve;
+          this.source?.resume();
+        });
+        this.wake = undefined;
+      }
+      const batch = this.waiting.splice(0);
+      [this.readingBytes, this.waitingBytes] = [this.waitingBytes, 0];
+      for (const request of batch) if (!this.isDiscarded) yield request;
+      this.readingBytes = 0;
+    }
+  }
+}

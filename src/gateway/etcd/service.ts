@@ -1,0 +1,122 @@
+// The contract between the etcd services and their transports. A service takes and returns messages and knows
+// no socket, so gRPC, the JSON gateway and the simulator all run the same code.
+
+import type { Millis } from '../../base/env.js';
+import type { Principal } from '../backend.js';
+import type { MethodName, methods, RequestOf, ResponseOf } from './proto/methods.js';
+
+/** The largest encoded request, as in etcd. */
+export const requestBytesMax = 1_572_864;
+
+export interface CallOptions {
+  /** From the connection's certificate. */
+  readonly principal: Principal;
+  /** The metadata `token` or `authorization`, not yet verified. */
+  readonly token?: string | undefined;
+  /** The client's network address, for per-address limits. */
+  readonly address?: string | undefined;
+  /** The metadata `hasleader`: fail instead of waiting while the cluster has no leader. */
+  readonly requiresLeader?: boolean | undefined;
+  /** The client's deadline on the backend's clock. Default: none. */
+  readonly deadlineMs?: Millis | undefined;
+  /** Whether the transport can send a `PartedResponse`. */
+  readonly acceptsParts?: boolean | undefined;
+}
+
+/** One call in progress. Its transport cancels it when the client is gone or the response has ended. */
+export class EtcdCall {
+  /** Replaced by the token's user before the handler runs. */
+  principal: Principal;
+  readonly token: string | undefined;
+  readonly address: string;
+  readonly requiresLeader: boolean;
+  readonly deadlineMs: Millis;
+  readonly acceptsParts: boolean;
+  /** The memory that the handler holds for this call. It counts in `limits.bufferedBytesMax`. */
+  heldBytes = 0;
+  isCancelled = false;
+  private controller: AbortController | undefined;
+
+  constructor(options: CallOptions) {
+    this.principal = options.principal;
+    this.token = options.token;
+    this.address = options.address ?? '';
+    this.requiresLeader = options.requiresLeader ?? false;
+    this.deadlineMs = options.deadlineMs ?? Infinity;
+    this.acceptsParts = options.acceptsParts ?? false;
+  }
+
+  /** Aborted when the call is cancelled. It is created on first use, because most calls do not need it. */
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.isCancelled) this.controller.abort();
+    return this.controller.signal;
+  }
+
+  cancel(): void {
+    this.isCancelled = true;
+    this.controller?.abort();
+  }
+}
+
+/** The sending side of a streaming call. */
+export interface ResponseStream<Response> {
+  /** Always accepts the response. Does nothing once the call is cancelled. */
+  send(response: Response): void;
+  /** False while the client is not keeping up. The handler should then produce no more. */
+  readonly isWritable: boolean;
+  /** Resolves when the stream is writable or the call is cancelled. */
+  drained(): Promise<void>;
+  /** Whether the call should end once the client has sent its last request and nothing remains to report. */
+  readonly endsWhenIdle: boolean;
+}
+
+/** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */
+export class PartedResponse<Response> {
+  readonly byteLength: number;
+  readonly parts: AsyncIterable<Response>;
+
+  constructor(byteLength: number, parts: AsyncIterable<Response>) {
+    this.byteLength = byteLength;
+    this.parts = parts;
+  }
+}
+
+export type UnaryResult<Name extends MethodName> = ResponseOf<Name> | PartedResponse<ResponseOf<Name>>;
+
+/**
+ * The handler of a method. A call ends when its promise settles; a rejection goes through `toEtcdError`. The
+ * requests of a bidirectional call end when the client half-closes or the call is cancelled.
+ */
+export type Handler<Name extends MethodName> = {
+  unary: (request: RequestOf<Name>, call: EtcdCall) => UnaryResult<Name> | Promise<UnaryResult<Name>>;
+  serverStream: (
+    request: RequestOf<Name>,
+    call: EtcdCall,
+    out: ResponseStream<ResponseOf<Name>>,
+  ) => Promise<void>;
+  bidi: (
+    requests: AsyncIterable<RequestOf<Name>>,
+    call: EtcdCall,
+    out: ResponseStream<ResponseOf<Name>>,
+  ) => Promise<void>;
+}[(typeof methods)[Name]['kind']];
+
+/** A service. A method without a handler is UNIMPLEMENTED. */
+export type Handlers = { readonly [Name in MethodName]?: Handler<Name> };
+
+/** What a transport needs of the API. Both methods reject only with an `EtcdError`. */
+export interface EtcdServer {
+  unary<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    call: EtcdCall,
+  ): Promise<UnaryResult<Name>>;
+  /** Serves either kind of stream. A server-streaming method uses the first request. */
+  stream<Name extends MethodName>(
+    name: Name,
+    requests: AsyncIterable<RequestOf<Name>>,
+    call: EtcdCall,
+    out: ResponseStream<ResponseOf<Name>>,
+  ): Promise<void>;
+}
