@@ -86,6 +86,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
 
 const entryPoints = [
   'src/client/index.ts',
+  'src/kit/index.ts',
   'src/server/index.ts',
   'src/sim/index.ts',
   // Inlined into the chaos report and run by the browser.

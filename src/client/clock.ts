@@ -49,8 +49,15 @@ export function clockOf(engine: ClientEngine): ClientClock {
     },
     sleep: async (ms, options) => sleep(engine, delayOf(ms), check.signalOf(options?.signal)),
     setTimer(ms, callback) {
-      if (typeof callback === 'function') return engine.deadline(engine.nowMs() + delayOf(ms), callback);
-      throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
+      if (typeof callback !== 'function') {
+        throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
+      }
+      return engine.deadline(engine.nowMs() + delayOf(ms), (isClosed) => {
+        // A completed wait stops virtual time until the promises that the callback settles have run.
+        engine.beginWait();
+        engine.endWait();
+        callback(isClosed);
+      });
     },
   };
 }

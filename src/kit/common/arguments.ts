@@ -1,0 +1,59 @@
+// Validates the arguments that all parts of the kit share: prefixes, names, ids, options and numbers.
+
+import { KvorumError } from '../../base/errors.js';
+import { describeArgument, fieldsOf, invalid, isArray } from '../../client/arguments.js';
+import { kitLimits } from './limits.js';
+
+const loneSurrogate = /\p{Surrogate}/u;
+const endsInWord = /[\p{L}\p{N}]$/u;
+
+/** Validates a name, id or ordering key. NUL is reserved because it separates the parts of a key. */
+export function checkName(value: unknown, what: string, bytesMax: number = kitLimits.nameBytesMax): string {
+  if (typeof value !== 'string' || value === '' || value.includes('\0') || loneSurrogate.test(value)) {
+    throw invalid(
+      `${what} must be well-formed text of 1 .. ${bytesMax} bytes without NUL, not ${describeArgument(value)}`,
+    );
+  }
+  const bytes = Buffer.byteLength(value);
+  if (bytes <= bytesMax) return value;
+  throw new KvorumError('TOO_LARGE', `${what} has ${bytes} bytes, but the limit is ${bytesMax}`, {
+    details: { bytes, bytesMax },
+  });
+}
+
+export function checkPrefix(value: unknown): string {
+  const prefix = checkName(value, 'prefix');
+  if (!endsInWord.test(prefix)) return prefix;
+  throw invalid(
+    `prefix must end in a separator, such as 'orders/', not ${describeArgument(prefix)}; otherwise it would also match unrelated keys`,
+  );
+}
+
+/** Copies the options of `call`. Rejects unknown names, so that a misspelled option is not ignored. */
+export function checkOptions<Options extends object>(
+  options: Options,
+  call: string,
+  known: readonly (keyof Options & string)[],
+): Options {
+  if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
+    throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
+  }
+  return fieldsOf(options, known, `the options of ${call}`, (name) =>
+    invalid(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
+  );
+}
+
+export function checkInteger(value: unknown, what: string, min: number, max: number): number {
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
+  throw invalid(`${what} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
+}
+
+export function checkFunction<Fn>(value: Fn, what: string): Fn {
+  if (typeof value === 'function') return value;
+  throw invalid(`${what} must be a function, not ${describeArgument(value)}`);
+}
+
+/** Validates `keepMs`: at least ten minutes, and at most a hundred years. */
+export function checkKeepMs(value: unknown): number {
+  return checkInteger(value, 'keepMs', kitLimits.keepMsMin, 36_500 * 86_400_000);
+}

@@ -1,0 +1,30 @@
+// Exponential backoff, and waits that end early instead of failing. This file has no Node imports.
+
+import type { Kvorum } from '../../client/api.js';
+import { kitLimits } from './limits.js';
+
+type Clock = Kvorum['clock'];
+
+/**
+ * The delay after `failures` consecutive failures: `firstMs`, doubling up to `msMax`, plus up to a quarter of
+ * jitter.
+ */
+export function backoffMs(clock: Clock, failures: number, firstMs: number, msMax: number): number {
+  const delayMs = Math.min(firstMs * 2 ** Math.min(Math.max(failures - 1, 0), 40), Math.max(firstMs, msMax));
+  return Math.round(delayMs * (1 + clock.random() / 4));
+}
+
+/** Waits in the background. Returns false if `signal` aborted or the client was closed first. */
+export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<boolean> {
+  if (signal?.aborted === true) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    const end = (isElapsed: boolean): void => {
+      cancel();
+      signal?.removeEventListener('abort', onAbort);
+      resolve(isElapsed);
+    };
+    const onAbort = (): void => end(false);
+    const cancel = clock.setTimer(Math.min(delayMs, kitLimits.delayMsMax), (isClosed) => end(!isClosed));
+    signal?.addEventListener('abort', onAbort);
+  });
+}

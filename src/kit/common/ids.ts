@@ -1,0 +1,55 @@
+// Makes ids and fingerprints. An id is random, except in a handler's transaction: there it is derived from the
+// handler's id and a counter, so that a repeated run makes the same ids.
+
+import { createHash } from 'node:crypto';
+import { toHex } from '../../base/bytes.js';
+import type { Kvorum } from '../../client/api.js';
+import { invalid } from '../../client/arguments.js';
+import type { TransactionScope } from '../../client/transactions/types.js';
+
+const sources = new WeakMap<TransactionScope, { readonly parentId: string; count: number }>();
+
+/** Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler. */
+export function deriveIdsFrom(tx: TransactionScope, parentId: string): void {
+  sources.set(tx, { parentId, count: 0 });
+}
+
+/** Returns 32 hexadecimal digits. */
+export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
+  const source = tx === undefined ? undefined : sources.get(tx);
+  if (source === undefined) return toHex(kv.clock.randomBytes(16));
+  return digest(`${source.parentId}\0${source.count++}`);
+}
+
+/** A hash of a value that does not depend on the order of its fields. Throws INVALID_ARGUMENT. */
+export function fingerprint(value: unknown): string {
+  return digest(canonical(value, 0));
+}
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 32);
+}
+
+const depthMax = 100;
+
+function canonical(value: unknown, depth: number): string {
+  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value === 'function' || typeof value === 'symbol') {
+    throw invalid(`the input must be data, but it contains a ${typeof value}`);
+  }
+  if (typeof value !== 'object' || value === null) return String(value);
+  if (depth > depthMax) throw invalid(`the input is circular or nested more than ${depthMax} levels deep`);
+  const child = (part: unknown): string => canonical(part, depth + 1);
+  if (Array.isArray(value)) return `[${value.map(child).join()}]`;
+  if (value instanceof ArrayBuffer) return child(new Uint8Array(value));
+  if (ArrayBuffer.isView(value)) {
+    return `<${Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')}>`;
+  }
+  if (value instanceof Map || value instanceof Set) return `(${[...value].map(child).sort().join()})`;
+  const { toJSON } = value as { toJSON?: unknown };
+  if (typeof toJSON === 'function') return child(toJSON.call(value));
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  const texts = fields.map(([name, field]) => `${JSON.stringify(name)}:${child(field)}`);
+  return `{${texts.sort().join()}}`;
+}

@@ -1,0 +1,79 @@
+// `Running`, the handle of a worker or follower, and the delivery of its errors.
+
+import { KvorumError } from '../../base/errors.js';
+import { describeArgument, invalid } from '../../client/arguments.js';
+import { platform } from '../../client/links/platform.js';
+import { listenersMax } from '../../client/listeners.js';
+import { checkFunction } from './arguments.js';
+import { errorRecordOf } from './errors.js';
+
+/** A worker or follower. It runs in the background until it is closed, or its client is. */
+export interface Running<Status = unknown> extends AsyncDisposable {
+  /** Reads how far behind it is, what blocks it and since when. Fails as `get` does. */
+  status(): Promise<Status>;
+  /**
+   * Adds a listener for the errors that it recovers from, such as a handler that threw. Without a listener,
+   * they are process warnings.
+   */
+  on(event: 'error', listener: (error: Error) => void): this;
+  /** Removes a listener. */
+  off(event: 'error', listener: (error: Error) => void): this;
+  /** Stops it and gives unfinished work back. Never fails. `await using` calls it too. */
+  close(): Promise<void>;
+}
+
+type Listener = (error: Error) => unknown;
+
+/** The `error` listeners of one `Running`. */
+export class ErrorListeners {
+  readonly #listeners = new Set<Listener>();
+  readonly #source: string;
+  #lastWarning: string | undefined;
+
+  /** `source` names the worker or follower in warnings. */
+  constructor(source: string) {
+    this.#source = source;
+  }
+
+  add(event: string, listener: Listener): void {
+    checkEvent(event, listener);
+    if (this.#listeners.size >= listenersMax && !this.#listeners.has(listener)) {
+      const message = `error has ${listenersMax} listeners already, which is the limit; remove some with off`;
+      throw new KvorumError('OVERLOADED', message, { details: { listenersMax } });
+    }
+    this.#listeners.add(listener);
+  }
+
+  remove(event: string, listener: Listener): void {
+    checkEvent(event, listener);
+    this.#listeners.delete(listener);
+  }
+
+  /** Never throws. */
+  emit(thrown: unknown): void {
+    const error =
+      thrown instanceof Error ? thrown : new Error(errorRecordOf(thrown).message, { cause: thrown });
+    if (this.#listeners.size === 0) this.#warn(errorRecordOf(error).message);
+    const failed = (cause: unknown): void =>
+      this.#warn(`an error listener failed: ${errorRecordOf(cause).message}`);
+    for (const listener of [...this.#listeners]) {
+      try {
+        const result = listener(error);
+        if (result instanceof Promise) result.catch(failed);
+      } catch (cause) {
+        failed(cause);
+      }
+    }
+  }
+
+  /** Omits immediate repeats, because an outage produces the same error at every retry. */
+  #warn(message: string): void {
+    if (message !== this.#lastWarning) platform.warn(`${this.#source}: ${message}`);
+    this.#lastWarning = message;
+  }
+}
+
+function checkEvent(event: string, listener: Listener): void {
+  if (event !== 'error') throw invalid(`the only event is 'error', not ${describeArgument(event)}`);
+  checkFunction(listener, 'the listener');
+}

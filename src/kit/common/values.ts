@@ -1,0 +1,111 @@
+// Converts events, inputs and results to and from bytes, with the schemas, codecs and versions of collections.
+
+import { concatBytes, toBytes } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { invalid } from '../../client/arguments.js';
+import { valueFormatOf } from '../../client/collections/arguments.js';
+import type { Codec, CodecName } from '../../client/collections/codecs.js';
+import type { SchemaInput, SchemaValue, StandardSchema } from '../../client/collections/schema.js';
+import type { CollectionOptions } from '../../client/options.js';
+import type { Entry } from '../../client/entry.js';
+import { checkOptions } from './arguments.js';
+import { kitLimits } from './limits.js';
+
+/** A schema with its own codec or version. The fields are the options of a collection. */
+export interface VersionedSchema<Schema extends StandardSchema = StandardSchema> {
+  readonly schema: Schema;
+  readonly codec?: CodecName | Codec<never> | undefined;
+  readonly version?: number | undefined;
+  readonly upgrade?: ((old: unknown, version: number) => unknown) | undefined;
+}
+
+/** The type of an event, input or result: a schema, alone or with a codec and version. */
+export type ValueSpec = StandardSchema | VersionedSchema;
+
+type SchemaOf<Spec extends ValueSpec> = Spec extends StandardSchema
+  ? Spec
+  : Spec extends VersionedSchema<infer Schema>
+    ? Schema
+    : never;
+
+/** What a caller passes for a `ValueSpec`. */
+export type SpecInput<Spec extends ValueSpec> = SchemaInput<SchemaOf<Spec>>;
+
+/** What a handler or reader receives for a `ValueSpec`. */
+export type SpecValue<Spec extends ValueSpec> = SchemaValue<SchemaOf<Spec>>;
+
+/** `key` only names the value in error messages. */
+export interface Format<Value = unknown> {
+  /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
+  encode(operation: string, key: string, value: unknown): Uint8Array;
+  /** Throws INVALID_VALUE. */
+  decode(key: string, bytes: Uint8Array): Value;
+  /** Whether the bytes have a later `version` than this software knows. */
+  isNewer(bytes: Uint8Array): boolean;
+}
+
+/** Validates a spec. `defaults` apply where the spec has no such field. `what` names it in errors. */
+export function formatOf<Value = unknown>(
+  spec: ValueSpec,
+  what: string,
+  defaults: Omit<VersionedSchema, 'schema'> = {},
+): Format<Value> {
+  const isVersioned = typeof spec === 'object' && spec !== null && !('~standard' in spec) && 'schema' in spec;
+  const { schema, ...own } = isVersioned
+    ? checkOptions(spec, what, ['schema', 'codec', 'version', 'upgrade'])
+    : { schema: spec as StandardSchema };
+  const options = { ...defaults, ...own } as CollectionOptions<unknown>;
+  try {
+    const format = valueFormatOf(schema, options);
+    const { version = 1 } = options;
+    return {
+      encode: (operation, key, value) =>
+        withinLimit(operation, toBytes(format.encode(operation, key, value))),
+      decode: (key, value) => format.decode({ key: toBytes(key), value } as Entry) as Value,
+      isNewer: (bytes) => versionOf(bytes) > version,
+    };
+  } catch (error) {
+    throw KvorumError.is(error) ? invalid(`${what}: ${error.message}`, error.cause) : error;
+  }
+}
+
+/** Reads the marker that `ValueFormat` writes before values of version 2 and above: NUL, "kv", version. */
+function versionOf(bytes: Uint8Array): number {
+  return bytes[0] === 0 && bytes[1] === 0x6b && bytes[2] === 0x76 ? (bytes[3] ?? 1) : 1;
+}
+
+function withinLimit(operation: string, bytes: Uint8Array): Uint8Array {
+  const bytesMax = kitLimits.valueBytesMax;
+  if (bytes.length <= bytesMax) return bytes;
+  const message = `${operation}: the value has ${bytes.length} bytes, but the limit is ${bytesMax}; store large data under its own key and pass that key`;
+  throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax } });
+}
+
+const anything: StandardSchema = {
+  '~standard': { version: 1, vendor: 'kvorum', validate: (value) => ({ value }) },
+};
+const anyJson = formatOf(anything, 'JSON');
+const anyMsgpack = formatOf(anything, 'MessagePack', { codec: 'msgpack' });
+/** No JSON text starts with this byte. */
+const msgpackTag = 1;
+
+/**
+ * The format of a result that has no schema. `undefined` is stored as no bytes, and other values as JSON or,
+ * where JSON would change them (dates, bytes, bigints), as MessagePack.
+ */
+export const schemaless: Format = {
+  encode(operation, key, value) {
+    if (value === undefined) return new Uint8Array(0);
+    try {
+      return anyJson.encode(operation, key, value);
+    } catch (error) {
+      if (!KvorumError.is(error, 'INVALID_ARGUMENT')) throw error;
+      return concatBytes([Uint8Array.of(msgpackTag), anyMsgpack.encode(operation, key, value)]);
+    }
+  },
+  decode(key, bytes) {
+    if (bytes.length === 0) return undefined;
+    return bytes[0] === msgpackTag ? anyMsgpack.decode(key, bytes.subarray(1)) : anyJson.decode(key, bytes);
+  },
+  isNewer: () => false,
+};

@@ -1,0 +1,24 @@
+// The `kvorum/kit` entry point: durable logs and tasks, and utilities for services, built on the client.
+
+export type { HandlerContext } from './common/context.js';
+export { Fatal, type ErrorRecord } from './common/errors.js';
+export type { Running } from './common/running.js';
+export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
+export type {
+  ConfirmContext,
+  Handle,
+  RetryOptions,
+  StartOptions,
+  StepDefinition,
+  Task,
+  TaskContext,
+  TaskHandler,
+  TaskList,
+  TaskOptions,
+  TaskScope,
+  TaskState,
+  TaskStatus,
+  UndoContext,
+  WorkerStatus,
+  WorkOptions,
+} from './task/types.js';
