@@ -81,11 +81,12 @@ export function checkVersions(
   body: Buffer,
   before: VersionsRead,
   revisionMax: number,
+  valueBytesMax: number,
 ): VersionsRead | string {
   let { revision: last, sub: lastSub } = before.position;
   let { versions, deletions, bytes } = before.totals;
   for (let at = 0; at < body.length;) {
-    const end = endOfVersion(body, at);
+    const end = endOfVersion(body, at, valueBytesMax);
     if (typeof end === 'string') return end;
     const revision = numberAt(body, at);
     const sub = body.readUInt32BE(at + 8);
@@ -106,7 +107,7 @@ export function checkVersions(
   };
 }
 
-function endOfVersion(body: Buffer, at: number): number | string {
+function endOfVersion(body: Buffer, at: number, valueBytesMax: number): number | string {
   if (at + headBytes > body.length) return 'the frame ends inside a version';
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
@@ -116,7 +117,7 @@ function endOfVersion(body: Buffer, at: number): number | string {
   if (next + (kind === written ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
   if (kind === deleted) return next;
   const valueBytes = body.readUInt32BE(next + 24);
-  if (valueBytes > kvLimits.valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
+  if (valueBytes > valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
   const end = next + writtenBytes + valueBytes;
   return end > body.length ? 'the frame ends inside a value' : end;
 }

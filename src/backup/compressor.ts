@@ -34,6 +34,7 @@ export class BackupCompressor {
    */
   async pack(frame: Frame): Promise<Uint8Array[]> {
     const { kind, packing, body, number } = frame;
+    this.writer.version = frame.version;
     const isSkipped = this.incompressibleCount >= incompressibleMax && number % incompressibleMax !== 0;
     const isTried = kind === 'versions' && packing === 'plain' && body.length >= bodyBytesMin && !isSkipped;
     const compressed = isTried ? deflated(body) : undefined;

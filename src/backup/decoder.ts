@@ -5,6 +5,7 @@ import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
 import type { SavedPart } from '../kv/backup/types.js';
+import { kvLimits } from '../kv/commands.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import type { RevisionTime } from '../kv/tables/revision-times.js';
 import {
@@ -40,6 +41,7 @@ export class BackupDecoder {
   private readonly frames = new FrameReader();
   private last: FrameKind | 'nothing' = 'nothing';
   private revision = 0;
+  private valueBytesMax: number = kvLimits.valueBytesMax;
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private totals: BackupTotals = noTotals;
 
@@ -100,10 +102,12 @@ export class BackupDecoder {
         const header = decodeHeader(body);
         if (typeof header === 'string') return header;
         this.revision = header.revision;
+        if (header.hasLargeValues === true) this.valueBytesMax = kvLimits.largeValueBytesMax;
         return { kind, header };
       }
       case 'versions': {
-        const read = checkVersions(body, { position: this.position, totals: this.totals }, this.revision);
+        const before = { position: this.position, totals: this.totals };
+        const read = checkVersions(body, before, this.revision, this.valueBytesMax);
         if (typeof read === 'string') return read;
         this.position = read.position;
         this.totals = read.totals;

@@ -13,7 +13,7 @@ import {
   type BackupTotals,
 } from './bodies.js';
 import { bodyBytesTarget, FrameWriter } from './frames.js';
-import { encodeHeader, type BackupHeader } from './header.js';
+import { backupVersionOf, encodeHeader, type BackupHeader } from './header.js';
 
 export class BackupEncoder {
   private readonly frames = new FrameWriter();
@@ -21,6 +21,7 @@ export class BackupEncoder {
 
   /** Encodes the header frame. Call this first. */
   begin(header: BackupHeader): Uint8Array {
+    this.frames.version = backupVersionOf(header);
     return this.frames.write('header', encodeHeader(header));
   }
 

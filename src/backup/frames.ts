@@ -18,7 +18,7 @@ import { asBuffer, concatBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
-const formatVersion = 1;
+const formatVersionMax = 2;
 const magic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 const frameHeadBytes = 16;
@@ -44,10 +44,14 @@ export interface Frame {
   /** The frame's number, counted from 0. The frame starts at byte `offset` of the file. */
   readonly number: number;
   readonly offset: number;
+  /** The format version of the file. */
+  readonly version: number;
 }
 
 /** Numbers and checksums consecutive frames. */
 export class FrameWriter {
+  /** The format version of the file. Set it before the first frame. */
+  version = 1;
   private check = 0;
   private count = 0;
 
@@ -57,7 +61,7 @@ export class FrameWriter {
     const bytes = Buffer.allocUnsafe(begin + frameHeadBytes + body.length);
     if (begin > 0) {
       bytes.set(magic);
-      bytes.writeUInt32BE(formatVersion, magic.length);
+      bytes.writeUInt32BE(this.version, magic.length);
       this.check = crc32(bytes.subarray(0, begin));
     }
     bytes.writeUInt32BE(body.length, begin + 4);
@@ -81,6 +85,7 @@ export class FrameReader {
   private check: number | undefined;
   private count = 0;
   private offset = 0;
+  private version = 0;
   private hasEnded = false;
 
   /** Bytes of the file parsed so far. */
@@ -104,6 +109,7 @@ export class FrameReader {
       }
       if (this.check === undefined) {
         this.check = checkPreamble(window);
+        this.version = window.readUInt32BE(magic.length);
         this.take(window, preambleBytes, frameHeadBytes);
         continue;
       }
@@ -153,7 +159,8 @@ export class FrameReader {
     this.count++;
     this.hasEnded = kind === 'end';
     const body = bytes.subarray(frameHeadBytes);
-    return { kind, packing: packing === 1 ? 'deflated' : 'plain', body, number, offset: this.offset };
+    const { offset, version } = this;
+    return { kind, packing: packing === 1 ? 'deflated' : 'plain', body, number, offset, version };
   }
 }
 
@@ -163,10 +170,10 @@ function checkPreamble(bytes: Buffer): number {
     throw corruptBackup(0, 'the file is not a kvorum backup');
   }
   const version = bytes.readUInt32BE(magic.length);
-  if (version > formatVersion) {
+  if (version > formatVersionMax) {
     throw new KvorumError(
       'FORMAT',
-      `the backup has format ${version}, but this version of kvorum reads format ${formatVersion}: use a newer kvorum`,
+      `the backup has format ${version}, but this version of kvorum reads format ${formatVersionMax}: use a newer kvorum`,
     );
   }
   return crc32(bytes.subarray(0, preambleBytes));

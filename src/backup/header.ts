@@ -51,9 +51,15 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   contentHash: (value) => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value),
   supersededBytes: isCount,
   keepsRevisions: (value) => value === undefined || typeof value === 'boolean',
+  hasLargeValues: (value) => value === undefined || typeof value === 'boolean',
 };
 
 const names = Object.keys(fields) as (keyof BackupHeader)[];
+
+/** The lowest format version that can hold the backup, so that older releases read it where they can. */
+export function backupVersionOf(header: BackupHeader): number {
+  return header.hasLargeValues === true ? 2 : 1;
+}
 
 /** Always writes the properties in the order of `fields`. */
 export function encodeHeader(header: BackupHeader): Uint8Array {

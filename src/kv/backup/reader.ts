@@ -4,12 +4,15 @@
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
+import type { Revision } from '../commands.js';
+import { etcdLevel } from '../format-level.js';
 import { failureOf } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import {
   prefixRange,
   historyPage,
   revisionTimePrefix,
+  versionKey,
   type AppliedRecord,
   type HistoryPosition,
   type GcProgress,
@@ -60,7 +63,15 @@ export class BackupStateReader {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
       if (this.currentOnly) this.current = new CurrentVersions(this.view, this.revision);
-      done(undefined, stateOf(found.applied, found.removal, this.currentOnly));
+      let state: SavedState | undefined;
+      const failure = failureOf(() => {
+        state = stateOf(
+          found.applied,
+          this.compactedRevisionOf(found.applied, found.removal),
+          this.currentOnly,
+        );
+      });
+      done(failure, state);
     });
   }
 
@@ -89,6 +100,16 @@ export class BackupStateReader {
 
   close(): void {
     this.view.close();
+  }
+
+  /**
+   * An empty revision 1 (`beginRevisions`) counts as compacted. A restore shifts it to a number at which a gap
+   * in history would otherwise mean corruption.
+   */
+  private compactedRevisionOf(applied: AppliedRecord, removal: GcProgress): Revision {
+    const compacted = Math.max(applied.compactedRevision, removal.begun);
+    if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdLevel) return compacted;
+    return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
 
   private readVersions(records: readonly StoreRecord[], done: PartRead): void {
@@ -121,10 +142,9 @@ export class BackupStateReader {
   }
 }
 
-function stateOf(applied: AppliedRecord, removal: GcProgress, currentOnly: boolean): SavedState {
+function stateOf(applied: AppliedRecord, compacted: Revision, currentOnly: boolean): SavedState {
   const { appliedIndex: index, term, revision, contentHigh, contentLow } = applied;
   const { formatLevel, clusterTimeMs, wallTimeMs, supersededBytes } = applied;
-  const compacted = Math.max(applied.compactedRevision, removal.begun);
   return {
     index,
     term,
@@ -135,6 +155,7 @@ function stateOf(applied: AppliedRecord, removal: GcProgress, currentOnly: boole
     wallTimeMs,
     contentHash: hashHex(contentHigh, contentLow),
     supersededBytes,
+    ...(applied.hasLargeValues === true ? { hasLargeValues: true } : {}),
   };
 }
 

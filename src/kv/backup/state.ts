@@ -24,4 +24,6 @@ export interface SavedState {
    * legacy release a046669.
    */
   readonly keepsRevisions?: boolean;
+  /** If true, values may have up to 1.5 MiB instead of 1 MiB. The etcd API writes such values. */
+  readonly hasLargeValues?: boolean;
 }

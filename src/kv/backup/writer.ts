@@ -183,6 +183,7 @@ export class RestoreWriter {
       tablesLow: tables.low,
       compactedRevision,
       supersededBytes,
+      hasLargeValues: this.saved.hasLargeValues === true,
     });
     // Some compacted history may still be present. The node's normal garbage collection removes it.
     const removal = encodeGcProgress({ begun: compactedRevision, done: 0 });
