@@ -1,6 +1,7 @@
 // Generates one API page for each entry point in package.json, and their list in the index.
 
 import { expect, test } from 'vitest';
+import { defaultClientLimits } from '../../src/client/engine/limits.js';
 import { optionNames } from '../../src/client/options.js';
 import { apiPageOf, entryPoints } from './api.js';
 import { code, expectSections, root } from './markdown.js';
@@ -36,3 +37,11 @@ test('the API pages cover every option that the client accepts, and nested inter
     expect(text).toContain(`# ${heading}\n`);
   expect(text).not.toContain('snapshotBytes');
 });
+
+test.each(Object.entries(defaultClientLimits))(
+  'the client limit %s is documented with its default',
+  (name, value) => {
+    const row = pages[0]?.text.split('\n').find((line) => line.startsWith(`| ${code(name)} |`));
+    expect(row).toContain(`Default ${value.toLocaleString('en-US')}.`);
+  },
+);

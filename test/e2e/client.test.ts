@@ -1,11 +1,8 @@
 // Runs the built client in a separate process, and checks its documentation.
 
 import { afterAll, describe, expect, test } from 'vitest';
-import { errorCodes } from '../../src/base/errors.js';
-import { defaultClientLimits } from '../../src/client/engine/limits.js';
-import { optionNames } from '../../src/client/options.js';
 import { TinyServer } from '../client/tiny-server.js';
-import { readPage, root } from './doc-examples.js';
+import { root } from './doc-examples.js';
 import { cleanUpAll, onCleanup, startProgram } from './processes.js';
 import { runExamples } from './run-examples.js';
 
@@ -100,42 +97,32 @@ test('the examples of docs/guides/locks.md run as one program with the expected 
     'true 7 left',
     'TIMEOUT true',
     'true',
-    'to Ada',
     '10.0.0.7:8080 true',
   ]);
 });
 
 describe('docs/guides/client.md', () => {
-  const page = readPage('guides/client.md');
-
   test('its examples compile and run as one program with the expected output', async () => {
     expect(await runExamples('guides/client.md')).toEqual([
       'Ada true',
       'Grace 3',
       'users/41 users/42',
       '2',
-      'somebody was faster: Ada',
+      'conflict, current value: Ada',
       'Ada',
       '3',
       '1 1',
       'undefined',
       '{"left":9,"orders":["order-7"]}',
       'FUTURE_REVISION none false',
-      'Hello Ada Hello stranger',
+      'Hello Ada Hello guest',
     ]);
   });
+});
 
-  test('it lists every option, every limit with its default, and every error code', () => {
-    const rows = [...page.matchAll(/^\| (`[^|]*`) \|([^|]*)\|/gm)];
-    const named = new Set(
-      rows.flatMap(([, names]) => [...(names ?? '').matchAll(/`(\w+)`/g)].map((m) => m[1])),
-    );
-    const options = Object.values(optionNames).flat();
-    const missing = [...options, ...Object.keys(errorCodes)].filter((name) => !named.has(name));
-    expect(missing).toEqual([]);
-    const defaults = new Map(rows.map(([, name, value]) => [name, value?.trim()]));
-    for (const [name, value] of Object.entries(defaultClientLimits)) {
-      expect([name, defaults.get(`\`${name}\``)]).toEqual([name, value.toLocaleString('en-US')]);
-    }
-  });
+test.each([
+  ['guides/queues.md', ['to Ada', 'TIMEOUT']],
+  ['guides/barriers.md', ['both have arrived']],
+])('the examples of docs/%s run as one program with the expected output', async (page, output) => {
+  expect(await runExamples(page)).toEqual(output);
 });

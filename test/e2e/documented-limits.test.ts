@@ -101,10 +101,10 @@ const ttlCalls: Record<string, (kv: Kvorum, ttlMs: number) => Promise<unknown>> 
   },
 };
 
-const ttlRow = 'the time of a lease, a lock or a key';
-const sizeRow = 'a transaction: its size';
-const readRow = '… keys and values that it, or `getMany`, reads';
-const touchRow = '… different keys that it touches';
+const ttlRow = 'TTL of a lease, lock or key';
+const sizeRow = 'transaction size';
+const readRow = '… keys and values read, also by `getMany`';
+const touchRow = '… distinct keys touched';
 /** What a transaction with two puts of one-byte keys takes besides the second value. */
 const sizeOverhead = 49 + 2 * (8 + 1) + mebibyte;
 const twoPuts = (size: number) => [
@@ -113,10 +113,10 @@ const twoPuts = (size: number) => [
 ];
 
 const probes: readonly Probe[] = [
-  { row: 'a key', name: 'put', isLocal: true, run: (kv, n) => kv.put('k'.repeat(n), '') },
-  { row: 'a key', name: 'getMany', isLocal: true, run: (kv, n) => kv.getMany(['k'.repeat(n)]) },
+  { row: 'key size', name: 'put', isLocal: true, run: (kv, n) => kv.put('k'.repeat(n), '') },
+  { row: 'key size', name: 'getMany', isLocal: true, run: (kv, n) => kv.getMany(['k'.repeat(n)]) },
   {
-    row: 'a key',
+    row: 'key size',
     name: 'range',
     isLocal: true,
     run: async (kv, n) => kv.range({ after: 'k'.repeat(n) }).all(),
@@ -127,8 +127,8 @@ const probes: readonly Probe[] = [
     isLocal: true,
     run: (kv, n) => kv.batch([{ putStamped: 'k'.repeat(n), value: '' }]),
   },
-  { row: 'a value', name: 'put', isLocal: true, run: (kv, n) => kv.put('k', bytes(n)) },
-  { row: 'a value', name: 'update', run: (kv, n) => kv.update('k', () => bytes(n)) },
+  { row: 'value size', name: 'put', isLocal: true, run: (kv, n) => kv.put('k', bytes(n)) },
+  { row: 'value size', name: 'update', run: (kv, n) => kv.update('k', () => bytes(n)) },
   {
     row: 'keys of `getMany`',
     name: 'getMany',
@@ -172,12 +172,12 @@ const probes: readonly Probe[] = [
     run: (kv, n) => kv.batch(list(n, (at) => ({ delete: { prefix: `r${at}/` } }))),
   },
   {
-    row: '… transactions in it, with itself',
+    row: '… nested transactions, including the outermost',
     name: 'txn',
     isLocal: true,
     run: (kv, n) => kv.txn({ success: list(n - 1, () => ({ transaction: {} })), failure: puts(1) }),
   },
-  { row: '… their depth', name: 'txn', isLocal: true, run: (kv, n) => kv.txn(nested(n)) },
+  { row: '… nesting depth', name: 'txn', isLocal: true, run: (kv, n) => kv.txn(nested(n)) },
   {
     row: touchRow,
     name: 'compared and written',
@@ -202,7 +202,7 @@ const probes: readonly Probe[] = [
     },
   },
   {
-    row: '… entries that it returns',
+    row: '… entries returned',
     name: 'txn',
     run: (kv, n) => kv.txn({ success: [...puts(1), ...list(n, () => ({ get: 'k0' }))] }),
   },
@@ -214,23 +214,23 @@ const probes: readonly Probe[] = [
       storeBytes(kv, n).then(() => kv.txn({ success: [{ get: 'a' }, { get: 'b' }, ...puts(1)] })),
   },
   {
-    row: 'a number that is changed where it is',
+    row: 'a number in `increment`, `min` or `max`',
     name: 'increment',
     isLocal: true,
     run: (kv, n) => kv.increment(`n${n}`, 10n ** BigInt(n) - 1n),
   },
   {
-    row: 'keys that changed between two revisions of `diff`, or with the one of `undo`',
+    row: 'changed keys in `diff` or `undo`',
     name: 'diff',
     run: (kv, n) => fill(kv, n).then(() => kv.diff(0, undefined, { prefix: 'k' })),
   },
   {
-    row: 'keys of one',
+    row: 'keys per lease',
     name: 'batch',
     run: async (kv, n) => fill(kv, n, await kv.grantLease({ ttlMs: 60_000 })),
   },
   {
-    row: 'keys of one',
+    row: 'keys per lease',
     name: 'bytes',
     number: 1,
     run: async (kv, n) => {
@@ -244,13 +244,13 @@ const probes: readonly Probe[] = [
     },
   },
   {
-    row: 'places of a lock',
+    row: 'permits of a semaphore',
     name: 'withLock',
     isLocal: true,
     run: (kv, places) => kv.withLock('locks/a', () => undefined, { places }),
   },
   {
-    row: '… ranges of one',
+    row: '… ranges per watch',
     name: 'live',
     isLocal: true,
     run: async (kv, n) => (await kv.live({ ranges: list(n, (at) => ({ prefix: `r${at}/` })) })).close(),
@@ -262,7 +262,7 @@ const probes: readonly Probe[] = [
 ];
 
 /** Rows that no single call exceeds: a large delete is split, history ages, and leases add up over clients. */
-const withoutProbe = ['keys that one command deletes', 'history', 'of the cluster'];
+const withoutProbe = ['keys deleted per command', 'history', 'leases per cluster', 'size of the lease table'];
 
 const limitRows = rowsOf('limits.md');
 const rowOf = (name: string): string[] => limitRows.findLast(([first]) => first === name) ?? [];
@@ -272,7 +272,7 @@ describe('the library', () => {
     const covered = [...probes.map(({ row }) => row), ...withoutProbe];
     const rows = rowsOf('limits.md', '## Keys and values').map(([first = '']) => first);
     expect(rows.filter((row) => !covered.includes(row))).toEqual([]);
-    expect(numbersOf(rowOf('of the cluster')[1] ?? '')).toEqual([kvLimits.leasesMax]);
+    expect(numbersOf(rowOf('leases per cluster')[1] ?? '')).toEqual([kvLimits.leasesMax]);
   });
 
   test.each(probes)('$row: $name', async ({ row, number = 0, step = 1, isLocal, run }) => {
@@ -313,7 +313,7 @@ describe('the command line', () => {
     ['lease grant', 'ttl', ttlRow, 'ms'],
     ['lock', '--ttl', ttlRow, 'ms'],
     ['elect', '--ttl', ttlRow, 'ms'],
-    ['lock', '--places', 'places of a lock', ''],
+    ['lock', '--places', 'permits of a semaphore', ''],
   ];
 
   test.each(flags)('%s %s', (name, flag, row, unit) => {
@@ -355,8 +355,8 @@ describe('the cluster file', () => {
     expect(() => parse(bound + step)).toThrow(` ${bound.toLocaleString('en')}`);
   });
 
-  test('members that vote', () => {
-    const [max = 0] = numbersOf(rowOf('members that vote')[1] ?? '');
+  test('voters', () => {
+    const [max = 0] = numbersOf(rowOf('voters')[1] ?? '');
     expect(parseClusterConfig({ members: members(max) }, 'file').members).toHaveLength(max);
     expect(() => parseClusterConfig({ members: members(max + 1) }, 'file')).toThrow(`at most ${max}`);
   });

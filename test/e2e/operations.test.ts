@@ -130,7 +130,7 @@ test('the commands of docs/operations/backup.md work as documented', async () =>
   const placed = (part: string): string =>
     shared.cluster.nodes.find(({ id }) => part === `/var/lib/kvorum/${id}`)?.dataDirectory ?? part;
   let last = '';
-  for (const parts of commandsOf('When all nodes are gone but their disks')) {
+  for (const parts of commandsOf('Back up a stopped node')) {
     const { code, stdout, stderr } = await kvorum(parts.map(placed), { cwd });
     expect([parts, code, stderr]).toEqual([parts, 0, expect.anything()]);
     last = stdout;

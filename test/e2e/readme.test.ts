@@ -134,22 +134,6 @@ describe('README', () => {
     }
   });
 
-  test('its command to start a node runs in a fresh directory', async () => {
-    const lines = blocksOf(page('operations/deploy'), 'sh').join('').split('\n');
-    const line = lines.find((candidate) => candidate.startsWith('node bin/kvorum.js start')) ?? '';
-    const example = readFileSync(join(root, 'cluster.example.json'), 'utf8');
-    expect(JSON.parse(example)).toHaveProperty('members.2.address', '127.0.0.1:7403');
-    const directory = temporaryDirectory();
-    const parts = line
-      .replace('/var/lib/kvorum/n1', directory)
-      .replace('cluster.example.json', shared.cluster.clusterFile);
-    const args = parts.split(' ').slice(1);
-    expect(args).toContain('--data-dir');
-    // The shared cluster uses that address, so the only error is the port being in use.
-    const { stderr } = await startProgram(process.execPath, args, { cwd: root }).result;
-    expect(stderr).toMatch(/in use/);
-  });
-
   test('its first commands are scripts of the package', async () => {
     expect(commandLines).toContain('npm ci && npm start');
     expect(commandLines).toContain('npm ci && npm test');

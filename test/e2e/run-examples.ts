@@ -21,7 +21,7 @@ export async function runExamples(path: string, endpoints?: readonly string[]): 
   const args = ['--input-type=module', '--eval', ts.transpile(withEndpoints(program, addresses), options)];
   const { stdout, stderr, code } = await startProgram(process.execPath, args, { cwd: root }).result;
   // The event listeners in the client guide print these lines whenever a node responds late.
-  const events = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
+  const events = /^(connected to n\d at \S+|disconnected from n\d: .*|no leader|the leader is n\d)\n/gm;
   expect({ code, stderr: stderr.replace(events, '') }).toEqual({ code: 0, stderr: '' });
   return stdout.trim().split('\n');
 }
