@@ -1,4 +1,4 @@
-// The test tiers as Vitest projects. `npm test` runs quick and smoke; the README describes all of them.
+// The test tiers as Vitest projects. `npm test` runs quick and smoke; CONTRIBUTING.md describes all of them.
 
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
 import { mockingFiles, randomizedFiles, slowFiles } from './test/tiers.js';

@@ -1,6 +1,6 @@
-// Checks the structure of the manual: its links and its index.
+// Checks the structure of the manual: its links, its index, and the terms that users search for.
 
-import { readdirSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { brokenLinksOf, linksOf } from './links.js';
 import { root } from './markdown.js';
@@ -23,4 +23,17 @@ test('every link leads to a file and a heading that exist', () => {
 test('the index lists every page', () => {
   const listed = new Set(['docs/README.md', ...linksOf(root, 'docs/README.md').map(({ path }) => path)]);
   expect(pagesIn('docs').filter((page) => !listed.has(page))).toEqual([]);
+});
+
+test.each([
+  ['retry', 'guides/client.md'],
+  ['idempotent', 'guides/client.md'],
+  ['fencing', 'guides/locks.md'],
+  ['compare-and-swap', 'guides/transactions.md'],
+  ['mTLS', 'operations/tls.md'],
+  ['Kubernetes', 'operations/deploy.md'],
+])('a search for "%s" in the index leads to %s', (term, page) => {
+  const rows = readFileSync(`${root}docs/README.md`, 'utf8').split('\n');
+  expect(rows.find((row) => row.includes(`(${page})`))).toContain(term);
+  expect(readFileSync(`${root}docs/${page}`, 'utf8').toLowerCase()).toContain(term.toLowerCase());
 });

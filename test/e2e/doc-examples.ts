@@ -18,7 +18,7 @@ export function blocksOf(page: string, language: string): string[] {
   return [...page.matchAll(pattern)].map((match) => match[1] ?? '');
 }
 
-/** The compiler errors of programs that use the package, under the settings given in the README. */
+/** The compiler errors of programs that use the package, under strict settings. */
 export function compileErrorsOf(examples: readonly string[]): string[] {
   const options: ts.CompilerOptions = {
     strict: true,

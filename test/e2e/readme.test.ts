@@ -42,12 +42,7 @@ describe('README', () => {
       cwd: root,
     }).result;
     expect(result.stderr).toBe('');
-    expect(result.stdout.trim().split('\n')).toEqual([
-      'Ada 1 true',
-      'somebody was faster: Ada',
-      'users/42 3',
-      '1',
-    ]);
+    expect(result.stdout).toBe('users/42 Ada Lovelace\n');
     expect(result.code).toBe(0);
   });
 

@@ -43,16 +43,6 @@ test('the commands of docs/operations/tls.md make a cluster with certificates', 
   expect(JSON.parse(stdout)).toMatchObject({ principal });
 });
 
-test('the README has the same file and commands, ten in all', () => {
-  const blocks = blocksOf(readFileSync(join(root, 'README.md'), 'utf8'), 'sh');
-  const [, file = '', commands = ''] =
-    /^echo '([^']*)' > cluster.json\n(.*)$/s.exec(blocks.find((one) => one.includes('cert init')) ?? '') ??
-    [];
-  expect(JSON.parse(file)).toEqual(JSON.parse(blocksOf(page, 'json')[0] ?? ''));
-  expect(commands).toBe(blocksOf(page, 'sh')[0]);
-  expect(commands.trim().split('\n')).toHaveLength(9);
-});
-
 test('its example for a service compiles', () => {
   expect(compileErrorsOf(blocksOf(page, 'ts'))).toEqual([]);
 });
