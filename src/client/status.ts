@@ -23,9 +23,8 @@ export async function readStatus(
   const nodes = await Promise.all(
     engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
       try {
-        const response = await send(
-          { kind: 'status', endpoint: address },
-          Math.min(timeoutMs, nodeTimeoutMs),
+        const response = await statusOf(engine, nodeId, address, (request) =>
+          send(request, Math.min(timeoutMs, nodeTimeoutMs)),
         );
         const { status, health } = response;
         if (health !== undefined) views.push({ status, health });
@@ -63,6 +62,23 @@ export async function readStatus(
     nodes,
     ...quorumOf(views, leader),
   };
+}
+
+/** Where a member's address may not work from here, a connected node is asked for its status as well. */
+async function statusOf(
+  engine: ClientEngine,
+  nodeId: string | undefined,
+  address: string,
+  send: (request: EngineStatus) => Promise<StatusResponse>,
+): Promise<StatusResponse> {
+  const direct = send({ kind: 'status', endpoint: address });
+  const endpoint = nodeId === undefined ? undefined : engine.statusRelayFor(nodeId);
+  if (nodeId === undefined || endpoint === undefined) return direct;
+  const relayed = send({ kind: 'status', endpoint, nodeId });
+  return Promise.any([direct, relayed]).catch(() =>
+    // INVALID_ARGUMENT: this engine does not dial members, so only the relayed error describes the member.
+    direct.catch((error: unknown) => (KvorumError.is(error, 'INVALID_ARGUMENT') ? relayed : direct)),
+  );
 }
 
 interface HealthView {

@@ -18,8 +18,10 @@ import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
-import { Clients } from './api/websocket.js';
-import { Dispatcher } from './api/dispatcher.js';
+import type { Caller, Principal } from './api/caller.js';
+import { Clients, type ClientLinks } from './api/websocket.js';
+import { Dispatcher, type RequestFrame } from './api/dispatcher.js';
+import { InProcessLinks, type InProcessClient, type InProcessLink } from './api/in-process-links.js';
 import { LocalCallers } from './api/local-callers.js';
 import type { StreamTopics } from './api/streams.js';
 import { containDisk, containNetwork, containStores, containTimers } from './error-boundary.js';
@@ -31,6 +33,7 @@ import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { Dialing } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
+import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { Services } from './services.js';
@@ -95,6 +98,10 @@ export class ServerNode {
   private readonly dialing: Dialing;
   private readonly dispatcher: Dispatcher;
   private readonly clients: Clients;
+  /** The gateway's engines. */
+  private readonly inProcessClients: Clients;
+  private readonly inProcessLinks: InProcessLinks;
+  private readonly relay: Relay;
   private readonly localCallers: LocalCallers;
   private readonly lifecycle: Lifecycle;
   /** The services of the current replica. */
@@ -128,7 +135,9 @@ export class ServerNode {
       sliceMs: config.sliceMs,
       wake,
     });
-    this.clients = this.createClients(wake);
+    this.clients = this.createClients(network, wake);
+    this.inProcessLinks = new InProcessLinks(env.timers, contain, () => this.inProcessClients);
+    this.inProcessClients = this.createClients(this.inProcessLinks, wake);
     this.localCallers = new LocalCallers({
       dispatcher: this.dispatcher,
       isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false,
@@ -136,6 +145,7 @@ export class ServerNode {
       contain,
     });
     this.peers = this.createPeers(wake);
+    this.relay = this.createRelay(wake);
     this.dialing = new Dialing(network, timers, view, this.peers);
     this.lifecycle = new Lifecycle({
       env: this.env,
@@ -148,11 +158,7 @@ export class ServerNode {
       version: options.version,
       pid: options.pid,
       trouble: options.trouble ?? ((): string => ''),
-      clients: {
-        notifyLeader: (notice) => this.clients.notifyLeader(notice),
-        resendHello: () => this.clients.resendHello(),
-        closeAll: (reason) => this.closeCallers(reason),
-      },
+      clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, options.clusterName)),
       expectMember: (node) => this.services?.members.expect(node),
@@ -259,6 +265,22 @@ export class ServerNode {
     return this.localCallers;
   }
 
+  /** Like `local.request`, but forwards a request that needs the leader, or any request with `onLeader`. */
+  request(caller: Caller, frame: RequestFrame, onLeader?: true): void {
+    if (this.phase === 'stopped' || !this.relay.forward(caller, frame, onLeader))
+      this.localCallers.request(caller, frame);
+  }
+
+  /** Opens a client connection from within this process. */
+  connect(principal: Principal, client: InProcessClient): InProcessLink {
+    return this.inProcessLinks.open(principal, client);
+  }
+
+  /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
+  get versionObstacle(): string | undefined {
+    return this.relay.versionObstacle;
+  }
+
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
   abort(error: Error): void {
     this.contain(() => this.dispatcher.streams.flush());
@@ -315,7 +337,9 @@ export class ServerNode {
   }
 
   private closeCallers(reason: string): void {
+    this.relay.closeAll(reason);
     this.clients.closeAll(reason);
+    this.inProcessClients.closeAll(reason);
     this.localCallers.closeAll(reason);
   }
 
@@ -364,7 +388,7 @@ export class ServerNode {
   }
 
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
-  private serverHello(): ServerHello | string {
+  serverHello(): ServerHello | string {
     const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
     if (hello !== undefined) return hello;
     const isForming = this.lifecycle.standing.kind === 'forming';
@@ -373,8 +397,41 @@ export class ServerNode {
       : 'this node is starting and cannot serve requests yet';
   }
 
-  private createClients(wake: () => void): Clients {
-    const { network, report, timers } = this.env;
+  private allClients(): Pick<Clients, 'notifyLeader' | 'resendHello' | 'closeAll'> {
+    return {
+      notifyLeader: (notice) => {
+        this.clients.notifyLeader(notice);
+        this.inProcessClients.notifyLeader(notice);
+        this.relay.leaderChanged(notice.leaderId);
+      },
+      resendHello: () => {
+        this.clients.resendHello();
+        this.inProcessClients.resendHello();
+      },
+      closeAll: (reason) => this.closeCallers(reason),
+    };
+  }
+
+  private createRelay(wake: () => void): Relay {
+    const { nodeId, config } = this.options;
+    const { clock, timers, entropy } = this.env;
+    return new Relay({
+      nodeId,
+      links: this.peers,
+      clock,
+      timers,
+      entropy,
+      callers: this.localCallers,
+      limits: { requestsMax: config.limits.connectionRequestsMax, streamsMax: 0 },
+      leaderId: () => this.raft?.leaderId,
+      leaderTimeMs: () => (this.raft?.role === 'leader' ? this.replica?.clusterTimeMs : undefined),
+      drained: () => this.services?.api.reads.drained(),
+      wake,
+    });
+  }
+
+  private createClients(network: ClientLinks, wake: () => void): Clients {
+    const { report, timers } = this.env;
     const { limits } = this.options.config;
     const { dispatcher } = this;
     return new Clients({
@@ -384,6 +441,8 @@ export class ServerNode {
       limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
       hello: () => this.serverHello(),
       request: (caller, frame) => dispatcher.request(caller, frame),
+      forward: (caller, frame) => this.relay.forward(caller, frame),
+      clusterTime: (caller, done) => this.relay.clusterTime(caller, done),
       openStream: (caller, frame) => dispatcher.openStream(caller, frame),
       streams: dispatcher.streams,
       drained: () => this.services?.api.reads.drained(),
@@ -419,6 +478,8 @@ export class ServerNode {
       message: (message) => this.receive(message),
       snapshot: (peer, frame) => this.receiveSnapshot(peer, frame),
       stateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
+      relay: (peer, frame) => this.relay.receive(peer, frame),
+      linkLost: (peer) => this.relay.linkLost(peer),
       wake,
     });
   }
@@ -463,7 +524,9 @@ export class ServerNode {
   private flush(): void {
     if (this.replica?.isHalted === false) this.services?.api.flush();
     this.peers.flush();
+    this.relay.flush();
     this.clients.flush();
+    this.inProcessClients.flush();
     // Responses go first. Stream frames use only the remaining capacity.
     this.dispatcher.streams.flush();
   }
@@ -493,6 +556,7 @@ export class ServerNode {
     this.phase = 'stopped';
     // Local requests are accepted until the replica halts, which may be after the clients were closed.
     this.localCallers.closeAll('the node has stopped');
+    this.relay.closeAll('the node has stopped');
     this.dialing.end();
     this.peers.reconnectAll('the node has stopped');
     this.options.onStopped(error);

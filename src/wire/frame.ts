@@ -164,7 +164,9 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
       const positions = [...encode(given as never)];
       const values = given as Readonly<Record<string, unknown>>;
       const isLonger = tail.some(([name]) => values[name] !== undefined);
-      if (isLonger) for (const [name, field] of tail) positions.push(field.write(values[name]));
+      if (isLonger)
+        for (const [name, field] of tail)
+          positions.push(values[name] === undefined ? null : field.write(values[name]));
       return positions;
     },
     decode: (positions) =>

@@ -327,6 +327,7 @@ export class ClusterNode implements FakeNode {
       return;
     }
     if (frame.kind === 'cancel') return;
+    if (frame.kind === 'relay') throw new Error('this cluster did not offer to relay');
     if (frame.kind === 'ping') {
       this.answer(link, { kind: 'pong', requestId: frame.requestId });
       return;

@@ -40,6 +40,7 @@ const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => C
   status: (requestId) => ({ kind: 'status', requestId, timeoutMs: 1_000 }),
   cancel: (requestId) => ({ kind: 'cancel', requestId }),
   ping: (requestId) => ({ kind: 'ping', requestId }),
+  relay: (requestId) => ({ kind: 'relay', requestId }),
   openStream: (requestId) => {
     const argument = new Uint8Array(0);
     return { kind: 'openStream', requestId, topic: 'held', argument, creditBytes: mebibyte };

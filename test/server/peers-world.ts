@@ -120,6 +120,8 @@ export class Bench {
       }),
       up: (peer) => void this.up.push(peer),
       down: nothing,
+      relay: nothing,
+      linkLost: nothing,
       unreachable: (peer) => void this.unreached.push(peer),
       currentTerm: () => this.currentTerm,
       message: (message) => void this.messages.push(message.kind),

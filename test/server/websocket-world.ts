@@ -101,6 +101,8 @@ export class ClientsWorld {
       openStream: (caller, frame) => this.streams.open(caller, frame),
       streams: this.streams,
       drained: () => undefined,
+      forward: () => false,
+      clusterTime: (_caller, done) => done(undefined),
       hello: () => this.hello ?? 'this node is not part of a formed cluster yet',
       request: request ?? ((caller, frame) => this.requests.push({ caller, frame })),
       wake: () => (this.isWoken = true),

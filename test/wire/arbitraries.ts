@@ -248,6 +248,20 @@ export const peerFrameOf = {
     formatLevel: fc.integer({ min: 1, max: 255 }),
     echoes: fc.array(proofField, { maxLength: 16 }),
   }),
+  relayRequests: fc.record({
+    kind: fc.constant('relayRequests' as const),
+    callerId: uint,
+    principal: ascii,
+    tokenId: fc.option(hex(16), { nil: undefined }),
+    address: fc.option(ascii, { nil: undefined }),
+    knowsSlots: fc.boolean(),
+    knowsHealth: fc.boolean(),
+    message: fc.uint8Array({ minLength: 1, maxLength: 100 }),
+  }),
+  relayResponses: fc.record({
+    kind: fc.constant('relayResponses' as const),
+    message: fc.uint8Array({ minLength: 1, maxLength: 100 }),
+  }),
   stateHash: fc.record({
     kind: fc.constant('stateHash' as const),
     index: uint,
@@ -295,6 +309,7 @@ export const clientFrameOf = {
   status: fc.record({ kind: fc.constant('status' as const), ...timed }),
   cancel: fc.record({ kind: fc.constant('cancel' as const), requestId: uint }),
   ping: fc.record({ kind: fc.constant('ping' as const), requestId: uint }),
+  relay: fc.record({ kind: fc.constant('relay' as const), requestId: uint }),
   closeStream: fc.record({ kind: fc.constant('closeStream' as const), requestId: uint }),
   openStream: fc.record({
     kind: fc.constant('openStream' as const),

@@ -1,11 +1,13 @@
 // Tracks the cluster time that one node reports. The client needs a recent cluster time to create a session.
-// The time comes from the handshake and from the leader's own notices; if it is too old, a separate
-// short-lived link fetches it. Locally elapsed time is never added, because cluster time may have stood
-// still, and a session's creation time must not be ahead of cluster time.
+// The time comes from the handshake and from the leader's own notices; if it is too old, a ping requests
+// it. An older node cannot answer that ping, so a separate short-lived link reads its hello instead. Locally
+// elapsed time is never added, because cluster time may have stood still, and a session's creation time must
+// not be ahead of cluster time.
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
+import type { PongResponse } from '../../wire/clients/responses.js';
 import { ownVersions } from '../../wire/versions.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
@@ -70,6 +72,29 @@ class ClockProbe implements LinkOwner {
   }
 }
 
+/** Waits for the pong that carries the time. */
+class PingProbe {
+  readonly requestId: number;
+  private readonly done: ProbeDone;
+  private readonly timeout: Alarm;
+
+  constructor(context: EngineContext, requestId: number, done: ProbeDone) {
+    this.requestId = requestId;
+    this.done = done;
+    this.timeout = new Alarm(context.alarms, () => this.end(undefined));
+    this.timeout.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
+  }
+
+  stop(): void {
+    this.timeout.clear();
+  }
+
+  end(clusterTimeMs: number | undefined): void {
+    this.stop();
+    this.done(clusterTimeMs);
+  }
+}
+
 export class ClusterTime implements ClusterTimeSource {
   private readonly context: EngineContext;
   private readonly address: string;
@@ -78,12 +103,17 @@ export class ClusterTime implements ClusterTimeSource {
   /** The local time at which `timeMs` was received, or -Infinity if `timeMs` must not be used. */
   private learnedAtMs = -Infinity;
   private nodeId: string | undefined;
-  private probe: ClockProbe | undefined;
+  private readonly ping: () => number | undefined;
+  private probe: ClockProbe | PingProbe | undefined;
   /** Delays the next probe after a failed one. */
   private readonly pause: Alarm;
 
-  /** `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. */
-  constructor(context: EngineContext, address: string, onUpdate: () => void) {
+  /**
+   * `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. `ping`
+   * requests the time and returns the request id, or `undefined` if the node does not support that.
+   */
+  constructor(context: EngineContext, address: string, onUpdate: () => void, ping: () => number | undefined) {
+    this.ping = ping;
     this.context = context;
     this.address = address;
     this.onUpdate = onUpdate;
@@ -97,7 +127,15 @@ export class ClusterTime implements ClusterTimeSource {
     this.learnedAtMs = this.context.env.clock.nowMs();
   }
 
-  /** Discards the time, because the cluster rejected it as too old. */
+  get isPinging(): boolean {
+    return this.probe instanceof PingProbe;
+  }
+
+  onPong({ requestId, clusterTimeMs }: PongResponse): void {
+    if (this.probe instanceof PingProbe && this.probe.requestId === requestId) this.probe.end(clusterTimeMs);
+  }
+
+  /** Discards the time, because it is a follower's or the cluster rejected it as too old. */
   invalidate(): void {
     this.learnedAtMs = -Infinity;
   }
@@ -115,7 +153,7 @@ export class ClusterTime implements ClusterTimeSource {
     if (nowMs - this.learnedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
     const { nodeId } = this;
     if (this.probe !== undefined || this.pause.isSet || nodeId === undefined) return undefined;
-    this.probe = new ClockProbe(this.context, this.address, nodeId, (clusterTimeMs) => {
+    const done: ProbeDone = (clusterTimeMs) => {
       this.probe = undefined;
       if (clusterTimeMs === undefined) {
         this.pause.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);
@@ -123,7 +161,12 @@ export class ClusterTime implements ClusterTimeSource {
       }
       this.learn(nodeId, clusterTimeMs);
       this.onUpdate();
-    });
+    };
+    const requestId = this.ping();
+    this.probe =
+      requestId === undefined
+        ? new ClockProbe(this.context, this.address, nodeId, done)
+        : new PingProbe(this.context, requestId, done);
     return undefined;
   }
 }

@@ -67,6 +67,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   nodeId: string | undefined = undefined;
   /** The highest format level that this node knows. */
   formatLevelMax = 0;
+  /** The node can relay requests to the leader. */
+  canRelay = false;
   /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
@@ -98,6 +100,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
+  private isRelaying = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
   private failures = 0;
@@ -108,7 +111,12 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.address = address;
     this.events = events;
     this.reads = new ReadStats(context);
-    this.clusterTime = new ClusterTime(context, address, () => events.onClusterTime());
+    this.clusterTime = new ClusterTime(
+      context,
+      address,
+      () => events.onClusterTime(),
+      () => this.requestClusterTime(),
+    );
     this.outbox = new Outbox({
       send: (message) => this.send(message),
       left: (request, nowMs) => this.left(request, nowMs),
@@ -127,7 +135,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   private createLiveness(): Liveness {
-    const isWaiting = (): boolean => this.outstanding.size > 0 || this.isSendBlocked;
+    const isWaiting = (): boolean =>
+      this.outstanding.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
     const isListening = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new Liveness(this.context, {
       get isWaiting() {
@@ -225,6 +234,24 @@ export class Connection implements LinkOwner, RequestCarrier {
     const taken = this.outstanding.values().filter(choose);
     for (const request of taken) this.forget(request, true);
     return taken;
+  }
+
+  /** Asks the node, before any further request, to forward those that need the leader. */
+  startRelaying(): void {
+    if (this.isRelaying) return;
+    this.isRelaying = true;
+    this.clusterTime.invalidate();
+    this.outbox.add({ kind: 'relay', requestId: this.context.nextRequestId() }, undefined, 0);
+  }
+
+  /** Called while the dispatcher sends, which flushes the ping. */
+  private requestClusterTime(): number | undefined {
+    if (!this.canRelay) return undefined;
+    const requestId = this.context.nextRequestId();
+    this.outbox.add({ kind: 'ping', requestId, wantsClusterTime: true }, undefined, 0);
+    // Without an outstanding request, nothing else would detect that the connection is dead.
+    if (this.outstanding.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
+    return requestId;
   }
 
   /** Pings now, to check liveness and measure latency. */
@@ -368,6 +395,7 @@ export class Connection implements LinkOwner, RequestCarrier {
       case 'pong': {
         const roundTripMs = this.liveness.roundTripMs(nowMs);
         if (roundTripMs !== undefined && frame.requestId === this.pingId) this.recordLatency(roundTripMs);
+        this.clusterTime.onPong(frame);
         return;
       }
       case 'error':
@@ -423,6 +451,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     }
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
+    this.canRelay = hello.relays === true;
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();
@@ -504,6 +533,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.readsOutstanding = 0;
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
+    this.isRelaying = false;
   }
 
   private onDialAlarm(): void {

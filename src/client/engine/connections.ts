@@ -12,6 +12,7 @@ import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import { isFurther, ReadRoute } from './read-routing.js';
+import { RelayRoute } from './relay-route.js';
 import type { StreamRequest } from './streams.js';
 import { Alarm } from './timer-queue.js';
 
@@ -20,6 +21,8 @@ export interface Addresses {
   readonly endpoints: readonly string[];
   /** Ignore the member addresses that nodes advertise. Default false. */
   readonly endpointsOnly?: boolean;
+  /** With false, members are learned but reached only through the endpoints. Default true. */
+  readonly dialsMembers?: boolean;
 }
 
 export class Connections {
@@ -28,13 +31,17 @@ export class Connections {
   private readonly onLeaderChange: (leader: Connection | undefined) => void;
   private readonly endpoints: readonly string[];
   private readonly endpointsOnly: boolean;
+  private readonly dialsMembers: boolean;
   /** At most `addressesMax`, one per address. */
   private readonly byAddress = new Map<string, Connection>();
   private readonly route = new ReadRoute<Connection>(this.byAddress);
   /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
-  /** The ready connection to the leader. */
+  /** The ready connection to the leader, or to a node that relays to it. */
   private leaderConnection: Connection | undefined;
+  /** The leader that `leaderConnection` reaches. */
+  leaderId: string | undefined = undefined;
+  private readonly relayRoute = new RelayRoute();
   /** The highest term seen. */
   private termMax = 0;
   /** Since when no leader has been known in `termMax`; `undefined` while one is known. */
@@ -45,13 +52,14 @@ export class Connections {
   /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
   constructor(
     context: EngineContext,
-    { endpoints, endpointsOnly = false }: Addresses,
+    { endpoints, endpointsOnly = false, dialsMembers = true }: Addresses,
     events: ConnectionEvents,
     onLeaderChange: (leader: Connection | undefined) => void,
   ) {
     this.context = context;
     this.endpoints = endpoints;
     this.endpointsOnly = endpointsOnly;
+    this.dialsMembers = dialsMembers;
     this.events = events;
     this.onLeaderChange = onLeaderChange;
     this.reviewAlarm = new Alarm(context.alarms, () => this.updateLeader());
@@ -60,6 +68,11 @@ export class Connections {
 
   get leader(): Connection | undefined {
     return this.leaderConnection;
+  }
+
+  /** Whether the leader is reached through another node. */
+  get isRelayed(): boolean {
+    return this.leaderConnection !== undefined && this.leaderConnection.nodeId !== this.leaderId;
   }
 
   /** Whether no responsive leader is connected. */
@@ -93,6 +106,24 @@ export class Connections {
     if (direct?.state === 'ready') return direct;
     const nodeId = this.members.find((member) => member.address === address)?.nodeId ?? direct?.nodeId;
     return (nodeId === undefined ? undefined : this.readyTo(nodeId)) ?? direct;
+  }
+
+  /** Like `forAddress`, for a request that names its node. A format upgrade may also be relayed. */
+  forEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
+    return request.kind === 'raiseFormat' && this.isRelayed
+      ? this.leaderConnection
+      : this.forAddress(address);
+  }
+
+  /**
+   * The address of a node that can fetch the status of a member that is not connected. There is one only if
+   * the members' own addresses do not seem to work from here.
+   */
+  statusRelayFor(nodeId: string): string | undefined {
+    if (this.readyTo(nodeId) !== undefined) return undefined;
+    const ready = [...this.all].filter(({ state }) => state === 'ready');
+    const isDirect = ready.some(({ address }) => this.members.some((member) => member.address === address));
+    return isDirect && !this.isRelayed ? undefined : ready.find(({ canRelay }) => canRelay)?.address;
   }
 
   /** Chooses the connection for a read; `undefined` if none has capacity. */
@@ -196,7 +227,7 @@ export class Connections {
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
-    if (!this.endpointsOnly || this.readyTo(leaderId) !== undefined) return follows;
+    if (!this.endpointsOnly || this.isRelayed || this.readyTo(leaderId) !== undefined) return follows;
     return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }
 
@@ -301,7 +332,7 @@ export class Connections {
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
   onLeaderNotice(leaderId: string | undefined): void {
     this.updateLeader();
-    if (leaderId === undefined || this.leaderConnection !== undefined) return;
+    if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isRelayed)) return;
     for (const connection of this.byAddress.values()) {
       if (connection.state === 'down' && this.leadsTo(connection, leaderId)) connection.dial();
     }
@@ -343,11 +374,20 @@ export class Connections {
       if (nowMs >= fallbackAtMs) leaderId = fallbackId;
       else if (fallbackId !== undefined) reviewAtMs = Math.min(reviewAtMs, fallbackAtMs);
     }
+    const direct = leaderId === undefined ? undefined : this.readyTo(leaderId);
+    const relay = this.relayRoute.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
+    relay.connection?.startRelaying();
+    reviewAtMs = Math.min(reviewAtMs, relay.reviewAtMs);
     this.reviewAlarm.clear();
     if (reviewAtMs !== Infinity) this.reviewAlarm.set(reviewAtMs);
-    const before = this.leaderConnection;
-    this.leaderConnection = leaderId === undefined ? undefined : this.readyTo(leaderId);
-    if (this.leaderConnection === before) return;
+    const connection = direct ?? relay.connection;
+    this.setLeader(connection, connection === undefined ? undefined : leaderId, nowMs);
+  }
+
+  private setLeader(connection: Connection | undefined, leaderId: string | undefined, nowMs: number): void {
+    if (connection === this.leaderConnection && leaderId === this.leaderId) return;
+    this.leaderConnection = connection;
+    this.leaderId = leaderId;
     this.route.reset();
     if (this.leaderConnection === undefined) this.probeAll(nowMs);
     this.onLeaderChange(this.leaderConnection);
@@ -383,6 +423,7 @@ export class Connections {
   }
 
   private dialMembers(): void {
+    if (!this.dialsMembers) return;
     for (const { nodeId, address } of this.members) {
       if (this.byAddress.has(address) || this.byAddress.size >= addressesMax) continue;
       if (this.readyTo(nodeId) === undefined) this.add(address).dial();

@@ -131,7 +131,7 @@ export class Dispatcher {
       const connection =
         endpoint === undefined
           ? this.connections.forRead(request, nowMs)
-          : this.connections.forAddress(endpoint);
+          : this.connections.forEndpoint(request, endpoint);
       if (connection?.hasRoom(nowMs) === true) {
         this.queues.statuses.remove(request);
         connection.add(request, nowMs);

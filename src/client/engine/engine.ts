@@ -120,6 +120,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.connections.nodes();
   }
 
+  /** The address of a node that should fetch this member's status, if there is one. */
+  statusRelayFor(nodeId: string): string | undefined {
+    return this.connections.statusRelayFor(nodeId);
+  }
+
   /** The state of every address, for error messages. */
   describe(): string {
     return this.connections.describe();
@@ -321,7 +326,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return new KvorumError('CLOSED', 'the client is closed; connect again');
   }
 
-  private rejection(request: PendingRequest): KvorumError | undefined {
+  /** Whether the session of a first write counts as open after this error. */
+  protected opensSession(response: ErrorResponse): boolean {
+    return wasExecuted(response);
+  }
+
+  protected rejection(request: PendingRequest): KvorumError | undefined {
     const closed = this.closedError();
     if (closed !== undefined) return closed;
     const tooLarge = tooLargeError(request.request);
@@ -337,7 +347,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
     const endpoint = request.rule.endpoint(request.request);
     if (endpoint !== undefined) {
-      const connection = this.connections.forAddress(endpoint);
+      const connection = this.connections.forEndpoint(request, endpoint);
       if (connection === undefined) {
         const message = `${endpoint} is neither an endpoint of this client nor a member of the cluster`;
         return new KvorumError('INVALID_ARGUMENT', message);
@@ -478,14 +488,19 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
-    this.abandonedOpening.responded(response.requestId, response.kind !== 'error' || wasExecuted(response));
+    this.abandonedOpening.responded(
+      response.requestId,
+      response.kind !== 'error' || this.opensSession(response),
+    );
   }
 
   /**
    * Moves requests away from the old leader, which may never respond, and ends the back-off of rejected ones.
    */
   private onLeaderChange(leader: Connection | undefined): void {
-    this.emit({ name: 'leader', event: leader === undefined ? undefined : nodeOf(leader) });
+    const id = this.connections.leaderId;
+    const event = leader === undefined || id === undefined ? undefined : { id, address: leader.address };
+    this.emit({ name: 'leader', event });
     if (leader === undefined) return;
     this.abandonedOpening.leaderChanged(leader);
     const former = this.lastLeader;
@@ -524,7 +539,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private rejected(connection: Connection, request: SentRequest, response: ErrorResponse): void {
     const { code } = response;
     request.rejected(connection, response);
-    if (code === 'NOT_LEADER' && request.needsLeader) this.connections.denied(connection);
+    const cannotRelay = code === 'UNAVAILABLE' && this.connections.isRelayed;
+    if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.denied(connection);
     if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
     const isSessionLost = request.isWrite && losesSession(response);
     if (isSessionLost) {
@@ -533,11 +549,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       if (request.session?.state === 'opening') connection.clusterTime.invalidate();
       this.sessions.expired(request);
     }
-    const action = retryActionFor(
-      isSessionLost ? 'SESSION_EXPIRED' : code,
-      request.isWrite,
-      request.mayHaveEffect,
-    );
+    // A member that the relaying node cannot reach is reported as unreachable at once.
+    const isRelayedStatus = request.request.kind === 'status' && request.request.nodeId !== undefined;
+    const action = isRelayedStatus
+      ? 'fail'
+      : retryActionFor(isSessionLost ? 'SESSION_EXPIRED' : code, request.isWrite, request.mayHaveEffect);
     switch (action) {
       case 'newSession':
       case 'retry':
@@ -554,7 +570,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         return;
       case 'fail': {
         const error = errorOf(code, response.message, request.outcomeOf(code));
-        this.complete(request, wasExecuted(response) ? 'judged' : 'dropped', error);
+        this.complete(request, this.opensSession(response) ? 'judged' : 'dropped', error);
         return;
       }
       default:

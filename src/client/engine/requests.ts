@@ -133,6 +133,8 @@ export interface EngineStatus {
   readonly kind: 'status';
   /** host:port of an endpoint or of a member. */
   readonly endpoint?: string;
+  /** Has the node at `endpoint` fetch this member's status instead. */
+  readonly nodeId?: string;
 }
 
 /** Upgrades the cluster to this format level. The node at `endpoint` must be the leader. */
@@ -399,7 +401,12 @@ const requestRules = {
     readsRecent: () => false,
     level: () => formatLevels.min,
     endpoint: ({ endpoint }) => endpoint,
-    frame: (_request, requestId, timeoutMs) => ({ kind: 'status', requestId, timeoutMs }),
+    frame: ({ nodeId }, requestId, timeoutMs) => ({
+      kind: 'status',
+      requestId,
+      timeoutMs,
+      ...(nodeId === undefined ? {} : { nodeId }),
+    }),
   },
   raiseFormat: {
     lane: 'status',

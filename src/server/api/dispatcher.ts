@@ -8,13 +8,28 @@ import { watchTopic } from '../../wire/clients/watches.js';
 import { errorResponse, type Caller } from './caller.js';
 import { Streams, type StreamCaller, type StreamsOptions, type StreamTopic } from './streams.js';
 
-type StreamFrameKind = 'openStream' | 'streamCredit' | 'closeStream';
+/** The frames that a connection handles itself. */
+const connectionKinds = [
+  'hello',
+  'cancel',
+  'ping',
+  'relay',
+  'openStream',
+  'streamCredit',
+  'closeStream',
+] as const;
 
-/**
- * A request frame. Excludes the handshake, stream frames, and `ping` and `cancel`, which the connection
- * handles itself.
- */
-export type RequestFrame = Exclude<ClientFrame, { kind: 'hello' | 'cancel' | 'ping' | StreamFrameKind }>;
+/** A frame that gets exactly one response from a replica. */
+export type RequestFrame = Exclude<ClientFrame, { kind: (typeof connectionKinds)[number] }>;
+
+export function isRequestFrame(frame: ClientFrame): frame is RequestFrame {
+  return !(connectionKinds as readonly string[]).includes(frame.kind);
+}
+
+/** Whether the request changes state. It then needs the leader, and may take effect even without a response. */
+export function isMutation(kind: ClientFrame['kind']): boolean {
+  return kind === 'write' || kind === 'raiseFormat' || kind === 'changeMember' || kind === 'join';
+}
 
 /** Flow control for streams that are open. A stream is opened only by `Dispatcher.openStream`. */
 export type OpenStreams = Omit<Streams, 'open'>;

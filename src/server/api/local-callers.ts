@@ -14,7 +14,7 @@ import {
   type CallerLimits,
   type Principal,
 } from './caller.js';
-import { notRunningMessage, type Dispatcher, type RequestFrame } from './dispatcher.js';
+import { isMutation, notRunningMessage, type Dispatcher, type RequestFrame } from './dispatcher.js';
 import type { StreamCaller } from './streams.js';
 
 export interface LocalCallersOptions {
@@ -25,14 +25,6 @@ export interface LocalCallersOptions {
   drained(): void;
   readonly contain: Contain;
 }
-
-/** Requests that may still take effect after the replica has ended. */
-const mutations: ReadonlySet<RequestFrame['kind']> = new Set([
-  'write',
-  'raiseFormat',
-  'changeMember',
-  'join',
-]);
 
 /** Represents one local caller to the services of one replica. */
 class LocalLink implements StreamCaller {
@@ -167,7 +159,7 @@ export class LocalCallers {
   closeAll(reason: string): void {
     for (const [caller, link] of [...this.links]) {
       for (const [id, { kind }] of link.pending) {
-        link.respond(errorResponse(id, 'UNAVAILABLE', reason, mutations.has(kind) ? 'unknown' : 'none'));
+        link.respond(errorResponse(id, 'UNAVAILABLE', reason, isMutation(kind) ? 'unknown' : 'none'));
       }
       this.release(caller);
       const ends = [...link.streamIds].map((id) => streamEnd(id, 'UNAVAILABLE', reason));

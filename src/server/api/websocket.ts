@@ -6,7 +6,7 @@ import { assertNever } from '../../base/assert.js';
 import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
 import { commandLevels } from '../../kv/format-level.js';
-import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
+import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type {
   LeaderNotice,
   ServerFrame,
@@ -34,8 +34,11 @@ import { forProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
 
+/** The part of `Network` that client connections use. */
+export type ClientLinks = Omit<Network, 'dial' | 'stopDialing'>;
+
 export interface ClientsOptions {
-  readonly network: Network;
+  readonly network: ClientLinks;
   readonly report: Report<NodeEvent>;
   readonly timers: Timers;
   readonly limits: CallerLimits;
@@ -45,6 +48,10 @@ export interface ClientsOptions {
    */
   hello(): ServerHello | string;
   request(caller: Caller, frame: RequestFrame): void;
+  /** Forwards a request that needs another node, and returns whether it did. */
+  forward(caller: Caller, frame: RequestFrame): boolean;
+  /** Gets the leader's cluster time; `undefined` if no leader can be reached. */
+  clusterTime(caller: Caller, done: (clusterTimeMs: number | undefined) => void): void;
   openStream(caller: StreamCaller, frame: OpenStream): void;
   readonly streams: OpenStreams;
   /** Called when a connection's send buffer has drained. */
@@ -79,6 +86,8 @@ class Client implements StreamCaller {
   knowsSlots = false;
   knowsHealth = false;
   isProtocol3 = false;
+  /** The client cannot reach the leader, and has asked this node to relay its requests. */
+  isRelayed = false;
   isGone = false;
   /** The client has sent no request since the current search for idle clients started. */
   isQuiet = false;
@@ -148,9 +157,8 @@ export class Clients {
     return bytes;
   }
 
-  accept(link: LinkId): void {
-    const { network, limits } = this.options;
-    const client = new Client(link, principalOf(network.identityOf(link)), limits, this);
+  accept(link: LinkId, principal = principalOf(this.options.network.identityOf(link))): void {
+    const client = new Client(link, principal, this.options.limits, this);
     this.byLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
       if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
@@ -243,7 +251,10 @@ export class Clients {
     }
     switch (frame.kind) {
       case 'ping':
-        this.enqueue(client, { kind: 'pong', requestId: frame.requestId });
+        this.ping(client, frame);
+        return;
+      case 'relay':
+        client.isRelayed = true;
         return;
       case 'cancel':
         client.requests.cancel(frame.requestId);
@@ -279,10 +290,22 @@ export class Clients {
     }
   }
 
+  private ping(client: Client, { requestId, wantsClusterTime }: PingRequest): void {
+    if (wantsClusterTime !== true || !client.requests.begin()) {
+      this.enqueue(client, { kind: 'pong', requestId });
+      return;
+    }
+    this.options.clusterTime(client, (clusterTimeMs) => {
+      client.requests.end(requestId);
+      this.enqueue(client, { kind: 'pong', requestId, clusterTimeMs });
+    });
+  }
+
   private request(client: Client, frame: RequestFrame): void {
     client.isQuiet = false;
     if (client.requests.begin()) {
-      this.options.request(client, frame);
+      const mayLeave = client.isRelayed || frame.kind === 'status';
+      if (!mayLeave || !this.options.forward(client, frame)) this.options.request(client, frame);
       return;
     }
     const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;

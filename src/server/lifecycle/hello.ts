@@ -66,5 +66,6 @@ export function serverHelloOf(view: ClusterView, running: Running): ServerHello 
     leaderId,
     term,
     clusterTimeMs: replica.clusterTimeMs,
+    relays: true,
   };
 }

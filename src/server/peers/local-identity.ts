@@ -47,6 +47,7 @@ export function helloOf(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array): 
     instanceId: own.kind === 'unformed' ? own.instanceId : undefined,
     memberIds: own.kind === 'unformed' ? own.memberIds : [],
     proof: undefined,
+    relays: true,
   };
 }
 

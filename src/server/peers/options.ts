@@ -5,6 +5,7 @@ import type { Entropy, Network, NodeId, Report, Timers } from '../../base/env.js
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
 import type { PeerBootstrap, PeerHello, PeerRejection, StateHashFrame } from '../../wire/peers/frames.js';
+import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import type { NodeEvent } from '../events.js';
 import type { LocalPeerIdentity, AuthenticatedPeer } from './local-identity.js';
@@ -54,6 +55,10 @@ export interface PeersOptions {
   /** Handles a snapshot frame from an authenticated member. An exception closes the link. */
   snapshot(peer: NodeId, frame: SnapshotFrame): void;
   stateHash(peer: NodeId, frame: StateHashFrame): void;
+  /** Handles a relay frame from an authenticated member. An exception closes the link. */
+  relay(peer: NodeId, frame: RelayFrame): void;
+  /** An authenticated link to or from the peer has closed, so frames may have been lost. */
+  linkLost(peer: NodeId): void;
   /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }

@@ -34,7 +34,9 @@ import {
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
+import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
+import type { RelayLinks, RelayState } from '../relay/outbox.js';
 import { Incarnations } from './incarnations.js';
 import {
   checkFirstProof,
@@ -79,7 +81,7 @@ export interface PeerStats {
   readonly waitingBytes: number;
 }
 
-export class Peers {
+export class Peers implements RelayLinks {
   private readonly options: PeersOptions;
   private readonly incarnations = new Incarnations();
   private readonly outboundByPeer = new Map<NodeId, Outbound>();
@@ -216,6 +218,19 @@ export class Peers {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'proved') return false;
     return this.options.network.send(outbound.link, encodePeerFrames([frame]));
+  }
+
+  relayStateOf(peer: NodeId): RelayState {
+    const outbound = this.outboundByPeer.get(peer);
+    if (outbound?.stage !== 'proved' || !this.inboundByPeer.has(peer)) return 'down';
+    return outbound.handshake?.acceptor.relays === true ? 'up' : 'unsupported';
+  }
+
+  sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean {
+    const { network } = this.options;
+    const link = this.relayStateOf(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
+    if (link === undefined || network.bufferedBytes(link) >= bufferedBytesMax) return false;
+    return network.send(link, encodePeerFrames([frame]));
   }
 
   flush(): void {
@@ -561,6 +576,10 @@ export class Peers {
       case 'snapshotResult':
         this.options.snapshot(peer, frame);
         return;
+      case 'relayRequests':
+      case 'relayResponses':
+        this.options.relay(peer, frame);
+        return;
       case 'hello':
       case 'proof':
       case 'formation':
@@ -593,7 +612,10 @@ export class Peers {
     if (this.outboundByPeer.get(outbound.peer) !== outbound) return;
     this.outboundByPeer.delete(outbound.peer);
     this.outboxes.delete(outbound.peer);
-    if (outbound.stage === 'proved') this.options.down(outbound.peer);
+    if (outbound.stage === 'proved') {
+      this.options.down(outbound.peer);
+      this.options.linkLost(outbound.peer);
+    }
     if (outbound.stage === 'empty') this.options.emptyGone(outbound.peer);
   }
 
@@ -601,6 +623,7 @@ export class Peers {
     this.inboundByLink.delete(inbound.link);
     if (inbound.peer !== undefined && this.inboundByPeer.get(inbound.peer) === inbound) {
       this.inboundByPeer.delete(inbound.peer);
+      this.options.linkLost(inbound.peer);
     }
   }
 }

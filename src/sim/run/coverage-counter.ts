@@ -68,6 +68,8 @@ export class CoverageCounter {
         if (before !== undefined && before !== to) this.count('snapshot goes on from another sender');
         return;
       }
+      case 'relayRequests':
+      case 'relayResponses':
       case 'stateHash':
       case 'hello':
       case 'refusal':

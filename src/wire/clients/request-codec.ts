@@ -8,7 +8,7 @@ import {
   type CommandParts,
 } from '../commands/command-codec.js';
 import { frameCodec, type FrameEncoder } from '../frame.js';
-import { decodeMessage, encodeMessage, openMessage, type OpenMessage } from '../messages.js';
+import { decodeMessage, encodeMessage, encodeMessages, openMessage, type OpenMessage } from '../messages.js';
 import { clientFrames, type ClientFrame, type WriteRequest } from './requests.js';
 
 const codec = frameCodec<ClientFrame>(clientFrames);
@@ -52,6 +52,11 @@ export function encodeOutgoingFrames(frames: readonly OutgoingFrame[]): Uint8Arr
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeClientFrames(frames: readonly ClientFrame[]): Uint8Array {
   return encodeMessage(frames, codec);
+}
+
+/** Splits the frames into messages of about `messageBytesTarget`. */
+export function encodeClientMessages(frames: readonly ClientFrame[]): Uint8Array[] {
+  return encodeMessages(frames, codec);
 }
 
 /** The frames of a message. Commands are views into `bytes`. Throws `PROTOCOL` for anything malformed. */

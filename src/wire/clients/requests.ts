@@ -17,7 +17,7 @@ import {
   uint,
   enumOf,
 } from '../fields.js';
-import { withFastPath, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { withFastPath, extended, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
 
@@ -108,7 +108,10 @@ const countRequest = frame(5, 'count', { ...read, ...bounds });
 export type CountRequest = FrameOf<typeof countRequest>;
 
 /** Requests the node's local status, which needs no quorum. */
-const status = frame(6, 'status', timed);
+const status = extended(frame(6, 'status', timed), {
+  /** Requests this member's status instead. Only for a node whose hello has `relays`. */
+  nodeId,
+});
 export type StatusRequest = FrameOf<typeof status>;
 
 /**
@@ -119,8 +122,18 @@ const cancel = frame(7, 'cancel', { requestId });
 export type CancelRequest = FrameOf<typeof cancel>;
 
 /** The node replies with `pong` at once. Detects half-open connections. */
-const ping = frame(8, 'ping', { requestId });
+const ping = extended(frame(8, 'ping', { requestId }), {
+  /** The node first gets the cluster time from the leader. Only for a node whose hello has `relays`. */
+  wantsClusterTime: boolean,
+});
 export type PingRequest = FrameOf<typeof ping>;
+
+/**
+ * Asks a node whose hello has `relays` to forward this connection's further requests to the leader if they need
+ * it, instead of rejecting them with `NOT_LEADER`. There is no response.
+ */
+const relay = frame(30, 'relay', { requestId });
+export type RelayRequest = FrameOf<typeof relay>;
 
 // ---- streams
 //
@@ -236,6 +249,7 @@ export type ClientFrame =
   | StatusRequest
   | CancelRequest
   | PingRequest
+  | RelayRequest
   | OpenStream
   | StreamCredit
   | CloseStream
@@ -259,6 +273,7 @@ export const clientFrames = {
   status,
   cancel,
   ping,
+  relay,
   openStream,
   streamCredit,
   closeStream,

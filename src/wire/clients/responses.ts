@@ -74,6 +74,8 @@ const serverHello = hello(
      * which of two restores of the same cluster is newer.
      */
     compactedRevision: optional(count),
+    /** The node can relay requests to the leader: see the `relay` frame. */
+    relays: optional(boolean),
   },
 );
 export type ServerHello = FrameOf<typeof serverHello>;
@@ -197,7 +199,10 @@ const status = extended(frame(8, 'status', { requestId, status: nested(nodeStatu
 });
 export type StatusResponse = FrameOf<typeof status>;
 
-const pong = frame(9, 'pong', { requestId });
+const pong = extended(frame(9, 'pong', { requestId }), {
+  /** The leader's cluster time, if the ping requested it and the leader could be reached. */
+  clusterTimeMs: count,
+});
 export type PongResponse = FrameOf<typeof pong>;
 
 const streamData = withFastPath(

@@ -8,6 +8,7 @@ import { arrayOf, boolean, bytes, count, hex, message, nodeId, optional, uint, e
 import { frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
+import { relayFrames, type RelayFrame } from './relay-frames.js';
 
 /** The size of a nonce, a proof and the cluster secret. */
 export const proofBytes = 32;
@@ -18,19 +19,26 @@ const proofField = bytes(proofBytes, proofBytes);
  * authenticated yet, so a member reveals only its name and a fresh nonce. A node without a cluster has
  * nothing to hide.
  */
-const peerHello = hello(1, {
-  nodeId,
-  /** The intended recipient. */
-  to: nodeId,
-  /** Random for each link, so that the other side's proof cannot be a replay. */
-  nonce: proofField,
-  /** Generated when the node's data directory was created. Sent only by a node without a cluster. */
-  instanceId: optional(hex(32)),
-  /** The sorted ids in that node's cluster file, to detect mismatched files before bootstrap. */
-  memberIds: arrayOf(nodeId, fieldLimits.membersMax),
-  /** Sent by an accepting member to a dialing member: proof that it knows the cluster secret. */
-  proof: optional(proofField),
-});
+const peerHello = hello(
+  1,
+  {
+    nodeId,
+    /** The intended recipient. */
+    to: nodeId,
+    /** Random for each link, so that the other side's proof cannot be a replay. */
+    nonce: proofField,
+    /** Generated when the node's data directory was created. Sent only by a node without a cluster. */
+    instanceId: optional(hex(32)),
+    /** The sorted ids in that node's cluster file, to detect mismatched files before bootstrap. */
+    memberIds: arrayOf(nodeId, fieldLimits.membersMax),
+    /** Sent by an accepting member to a dialing member: proof that it knows the cluster secret. */
+    proof: optional(proofField),
+  },
+  {
+    /** The sender accepts the frames of `relay-frames.ts`. */
+    relays: optional(boolean),
+  },
+);
 export type PeerHello = FrameOf<typeof peerHello>;
 
 /**
@@ -119,7 +127,7 @@ export interface PeerRaft {
 /** The handshake frames, which authenticate two nodes before any other frame is accepted. */
 export type HandshakeFrame = PeerHello | PeerRejection | PeerProof | PeerBootstrap;
 
-export type PeerFrame = HandshakeFrame | PeerRaft | StateHashFrame | SnapshotFrame;
+export type PeerFrame = HandshakeFrame | PeerRaft | StateHashFrame | SnapshotFrame | RelayFrame;
 
 export const handshakeFrames = {
   hello: peerHello,
@@ -132,4 +140,5 @@ export const peerFrames = {
   ...handshakeFrames,
   stateHash,
   ...snapshotFrames,
+  ...relayFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaft>>;

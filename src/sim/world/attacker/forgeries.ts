@@ -117,6 +117,11 @@ function forgedFrames({ from, to, term, turn }: ForgedIdentity): readonly PeerFr
     snapshotCursor: { kind: 'snapshotCursor', sendingId, revision: 0, sub: 0 },
     snapshotChunk: { kind: 'snapshotChunk', sendingId, sequence: 1, part: 'history', records: [], hash },
     snapshotResult: { kind: 'snapshotResult', sendingId, sequence: 0, state: 'staged', message: '' },
+    relayRequests: {
+      ...{ kind: 'relayRequests', callerId: 1, principal: 'anonymous', tokenId: undefined },
+      ...{ address: undefined, knowsSlots: true, knowsHealth: true, message: fakeProof },
+    },
+    relayResponses: { kind: 'relayResponses', message: fakeProof },
   };
   const messages = forgedMessages(from, to, term).map((message): PeerFrame => ({ kind: 'raft', message }));
   const frames = [...messages, ...Object.values(others)];

@@ -1,0 +1,49 @@
+// Chooses a node that relays this client's requests while the client cannot connect to the leader, as behind a
+// port forward or a load balancer. A direct connection is always preferred, so relaying starts only after one
+// has had its chance.
+
+import type { Connection } from './connection.js';
+
+/** How long to wait for addresses that are being dialed for the first time, which may drop packets. */
+const firstDialMs = 500;
+/** How long to wait for a leader that was connected before. It has usually failed, and an election follows. */
+const formerConnectionMs = 3_000;
+
+export interface RelayChoice {
+  readonly connection: Connection | undefined;
+  /** When to choose again even if nothing has happened. */
+  readonly reviewAtMs: number;
+}
+
+const noRelay: RelayChoice = { connection: undefined, reviewAtMs: Infinity };
+
+export class RelayRoute {
+  private leaderId: string | undefined;
+  private sinceMs = 0;
+  private chosen: Connection | undefined;
+
+  /** `leaderId` is the leader if it is known but not connected, and otherwise `undefined`. */
+  choose(leaderId: string | undefined, connections: Iterable<Connection>, nowMs: number): RelayChoice {
+    if (leaderId !== this.leaderId) this.sinceMs = nowMs;
+    this.leaderId = leaderId;
+    const previous = this.chosen;
+    this.chosen = undefined;
+    if (leaderId === undefined) return noRelay;
+    const all = [...connections];
+    const able = all.filter((each) => each.state === 'ready' && each.canRelay && each.leaderId === leaderId);
+    if (able.length === 0) return noRelay;
+    const startAtMs = this.sinceMs + delayMs(leaderId, all);
+    if (nowMs < startAtMs) return { connection: undefined, reviewAtMs: startAtMs };
+    const willing = able.filter(({ deniedUntilMs }) => deniedUntilMs <= nowMs);
+    const best = willing.length > 0 ? willing : able;
+    this.chosen = previous !== undefined && best.includes(previous) ? previous : best[0];
+    return { connection: this.chosen, reviewAtMs: Infinity };
+  }
+}
+
+function delayMs(leaderId: string, all: readonly Connection[]): number {
+  if (all.some(({ nodeId }) => nodeId === leaderId)) return formerConnectionMs;
+  const isFirstDial = ({ state, nodeId, lastError }: Connection): boolean =>
+    state === 'dialing' && nodeId === undefined && lastError === undefined;
+  return all.some(isFirstDial) ? firstDialMs : 0;
+}

@@ -1,0 +1,209 @@
+// Forwards callers' requests to another member, usually the leader, and returns the responses. It never retries:
+// a write keeps its client's session and sequence number, so the client's own retry is applied once.
+//
+// Invariant: a request that changes state fails with the outcome `none` only if it was never queued for sending.
+
+import type { Clock, Entropy, Millis, NodeId, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { encodeClientMessages } from '../../wire/clients/request-codec.js';
+import type { PingRequest } from '../../wire/clients/requests.js';
+import { decodeServerFrames } from '../../wire/clients/response-codec.js';
+import type { PongResponse } from '../../wire/clients/responses.js';
+import type { RelayResponses } from '../../wire/peers/relay-frames.js';
+import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
+import { isMutation, type RequestFrame } from '../api/dispatcher.js';
+import { RelayOutbox, type RelayLinks } from './outbox.js';
+
+export type RelayedRequest = RequestFrame | PingRequest;
+export type RelayedResponse = ResponseFrame | PongResponse;
+
+/** What the other member learns of a caller. */
+export type RelayedCaller = Pick<Caller, 'principal' | 'address' | 'knowsSlots' | 'knowsHealth'>;
+
+export interface ForwarderOptions {
+  readonly nodeId: NodeId;
+  readonly links: RelayLinks;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly entropy: Entropy;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+/** Bounds on the requests that await a response, for all callers together. */
+export const forwarderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_576 } as const;
+
+const sweepMs = 250;
+/** The other member enforces a request's timeout. This much longer is allowed for its response to arrive. */
+const graceMs = 250;
+const pingTimeoutMs = 2_000;
+
+interface Pending {
+  readonly peer: NodeId;
+  readonly kind: RelayedRequest['kind'];
+  /** The caller's id of the request. */
+  readonly requestId: number;
+  readonly bytes: number;
+  readonly deadlineMs: Millis;
+  readonly respond: (response: RelayedResponse) => void;
+}
+
+export class Forwarder {
+  private readonly pending = new Map<number, Pending>();
+  private pendingBytes = 0;
+  /** This tick's requests, by peer and caller. */
+  private readonly batches = new Map<NodeId, Map<RelayedCaller, RelayedRequest[]>>();
+  private readonly outboxes = new Map<NodeId, RelayOutbox>();
+  private readonly callerIds = new WeakMap<RelayedCaller, number>();
+  private lastId: number | undefined;
+  private isSweepSet = false;
+  private readonly options: ForwarderOptions;
+
+  constructor(options: ForwarderOptions) {
+    this.options = options;
+  }
+
+  /** Calls `respond` exactly once, possibly before returning. */
+  forward(peer: NodeId, caller: RelayedCaller, frame: RelayedRequest, respond: Pending['respond']): void {
+    const { kind, requestId } = frame;
+    const bytes = bytesOf(frame);
+    const rejection = this.rejection(peer, bytes);
+    if (rejection !== undefined) {
+      respond(errorResponse(requestId, rejection.code, rejection.message));
+      return;
+    }
+    const id = this.nextId();
+    const deadlineMs = this.options.clock.nowMs() + (kind === 'ping' ? pingTimeoutMs : frame.timeoutMs);
+    this.pending.set(id, { peer, kind, requestId, bytes, deadlineMs, respond });
+    this.pendingBytes += bytes;
+    this.batchOf(peer, caller).push({ ...frame, requestId: id });
+    this.setSweep();
+  }
+
+  /** Why nothing can be forwarded to the peer now, or `undefined`. */
+  obstacle(peer: NodeId): string | undefined {
+    const { nodeId, links } = this.options;
+    const state = links.relayStateOf(peer);
+    if (state === 'up') return undefined;
+    return state === 'down'
+      ? `node ${nodeId} cannot forward the request: it is not connected to node ${peer}`
+      : `node ${nodeId} cannot forward the request: node ${peer} runs an older version; upgrade it, or send the request to it directly`;
+  }
+
+  flush(): void {
+    if (this.batches.size === 0) return;
+    for (const [peer, byCaller] of this.batches) {
+      const outbox =
+        this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
+      this.outboxes.set(peer, outbox);
+      for (const [caller, frames] of byCaller) {
+        const { principal, address, knowsSlots, knowsHealth = false } = caller;
+        const callerId = this.callerIds.get(caller) ?? this.nextId();
+        this.callerIds.set(caller, callerId);
+        for (const message of encodeClientMessages(frames)) {
+          outbox.send({
+            kind: 'relayRequests',
+            callerId,
+            principal: principal.name,
+            tokenId: principal.tokenId,
+            address: address === '' ? undefined : address,
+            knowsSlots,
+            knowsHealth,
+            message,
+          });
+        }
+      }
+    }
+    this.batches.clear();
+  }
+
+  /** Throws `PROTOCOL` for a malformed message. */
+  receive(peer: NodeId, { message }: RelayResponses): void {
+    for (const frame of decodeServerFrames(message)) {
+      const { kind } = frame;
+      if (kind === 'hello' || kind === 'leader' || kind === 'streamData' || kind === 'streamEnd')
+        throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a response`);
+      const pending = this.pending.get(frame.requestId);
+      if (pending?.peer !== peer) continue;
+      this.finish(frame.requestId, pending, { ...frame, requestId: pending.requestId });
+    }
+  }
+
+  /** A link to or from the peer has closed, so requests or responses may have been lost. */
+  linkLost(peer: NodeId): void {
+    this.batches.delete(peer);
+    this.outboxes.get(peer)?.clear();
+    this.outboxes.delete(peer);
+    const message = `node ${this.options.nodeId} lost its connection to node ${peer} after forwarding the request`;
+    this.fail((pending) => pending.peer === peer, 'UNAVAILABLE', message);
+  }
+
+  /** A deposed leader may never respond, so its requests fail now, and their callers retry on the new one. */
+  leaderChanged(leaderId: NodeId): void {
+    const message = `the leader changed to node ${leaderId} after the request was forwarded`;
+    this.fail(({ peer, kind }) => peer !== leaderId && kind !== 'status', 'UNAVAILABLE', message);
+  }
+
+  closeAll(reason: string): void {
+    this.fail(() => true, 'UNAVAILABLE', reason);
+  }
+
+  private rejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
+    const obstacle = this.obstacle(peer);
+    if (obstacle !== undefined) return { code: 'UNAVAILABLE', message: obstacle };
+    const { requestsMax, bytesMax } = forwarderLimits;
+    // Requests that have already failed may still be queued.
+    const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.bytes ?? 0);
+    if (this.pending.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
+    const message = `node ${this.options.nodeId} has reached its limit of ${requestsMax} forwarded requests or ${bytesMax} bytes; send fewer at a time`;
+    return { code: 'OVERLOADED', message };
+  }
+
+  /** Ids start at random, so that a response meant for an earlier process of this node matches no request. */
+  private nextId(): number {
+    this.lastId ??= this.options.entropy.bytes(6).reduce((id, byte) => id * 256 + byte, 0) * 16;
+    return ++this.lastId;
+  }
+
+  private batchOf(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
+    if (this.batches.size === 0) this.options.wake();
+    const byCaller = this.batches.get(peer) ?? new Map<RelayedCaller, RelayedRequest[]>();
+    this.batches.set(peer, byCaller);
+    const frames = byCaller.get(caller) ?? [];
+    byCaller.set(caller, frames);
+    return frames;
+  }
+
+  private fail(matches: (pending: Pending) => boolean, code: string, message: string): void {
+    for (const [id, pending] of this.pending) {
+      if (!matches(pending)) continue;
+      const outcome = isMutation(pending.kind) ? 'unknown' : 'none';
+      this.finish(id, pending, errorResponse(pending.requestId, code, message, outcome));
+    }
+  }
+
+  private finish(id: number, pending: Pending, response: RelayedResponse): void {
+    this.pending.delete(id);
+    this.pendingBytes -= pending.bytes;
+    pending.respond(response);
+  }
+
+  private setSweep(): void {
+    if (this.isSweepSet || this.pending.size === 0) return;
+    this.isSweepSet = true;
+    this.options.timers.set(sweepMs, () => {
+      this.isSweepSet = false;
+      const overdueMs = this.options.clock.nowMs() - graceMs;
+      const message = 'the forwarded request got no response before its deadline';
+      this.fail(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
+      this.setSweep();
+    });
+  }
+}
+
+function bytesOf(frame: RelayedRequest): number {
+  if (frame.kind === 'write') return frame.command.length;
+  if (frame.kind === 'readTransaction') return frame.transaction.length;
+  if ('start' in frame) return frame.start.length + (frame.end?.length ?? 0);
+  return 'key' in frame ? frame.key.length : 0;
+}

@@ -1,0 +1,72 @@
+// Queues relay frames for one peer. They share the peer's link with Raft messages, so they are sent only while
+// the link's buffer is short: a burst of relayed writes or responses must not delay heartbeats.
+
+import type { NodeId, Timers } from '../../base/env.js';
+import type { RelayFrame } from '../../wire/peers/relay-frames.js';
+
+/** `down`: a link to or from the peer is missing. `unsupported`: the peer runs a version without the relay. */
+export type RelayState = 'up' | 'down' | 'unsupported';
+
+/** The authenticated links between members. */
+export interface RelayLinks {
+  relayStateOf(peer: NodeId): RelayState;
+  /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
+  sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
+}
+
+const linkBufferBytesMax = 1_048_576;
+/** No event signals that a peer's link has drained, so a blocked outbox polls. */
+const pollMs = 2;
+/** After this many polls without progress the queue is dropped. Its requests then end at their deadlines. */
+const stalledPollsMax = 2_500;
+
+export class RelayOutbox {
+  /** The size of the queued messages. */
+  bytes = 0;
+  private frames: RelayFrame[] = [];
+  private stalledPolls = 0;
+  private isPolling = false;
+  private readonly peer: NodeId;
+  private readonly links: RelayLinks;
+  private readonly timers: Timers;
+  private readonly drained: () => void;
+
+  /** `drained` is called when a queue that was blocked has become shorter. */
+  constructor(peer: NodeId, links: RelayLinks, timers: Timers, drained: () => void = () => undefined) {
+    this.peer = peer;
+    this.links = links;
+    this.timers = timers;
+    this.drained = drained;
+  }
+
+  send(frame: RelayFrame): void {
+    this.frames.push(frame);
+    this.bytes += frame.message.length;
+    if (!this.isPolling) this.pump();
+  }
+
+  clear(): void {
+    this.frames = [];
+    this.bytes = 0;
+    this.stalledPolls = 0;
+  }
+
+  private pump(): void {
+    let sent = 0;
+    for (const frame of this.frames) {
+      if (!this.links.sendRelay(this.peer, frame, linkBufferBytesMax)) break;
+      this.bytes -= frame.message.length;
+      sent++;
+    }
+    this.frames.splice(0, sent);
+    this.stalledPolls = sent > 0 ? 0 : this.stalledPolls + 1;
+    if (this.stalledPolls > stalledPollsMax) this.clear();
+    this.isPolling = this.frames.length > 0;
+    if (!this.isPolling) return;
+    this.timers.set(pollMs, () => {
+      const before = this.bytes;
+      this.pump();
+      if (this.bytes < before) this.drained();
+    });
+  }
+}

@@ -1,0 +1,213 @@
+// Serves the requests that other members relay to this node. Each runs as the caller that the sender names, so
+// sessions, leases, limits and access rules treat it as if that caller were connected here. A relayed request is
+// never forwarded again.
+
+import type { Millis, NodeId, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { decodeClientFrames } from '../../wire/clients/request-codec.js';
+import { encodeServerMessages } from '../../wire/clients/response-codec.js';
+import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-frames.js';
+import { errorResponse, type Caller, type CallerLimits, type Principal } from '../api/caller.js';
+import { isRequestFrame } from '../api/dispatcher.js';
+import type { LocalCallers } from '../api/local-callers.js';
+import type { RelayedResponse } from './forwarder.js';
+import { RelayOutbox, type RelayLinks } from './outbox.js';
+
+export interface ReceiverOptions {
+  readonly links: RelayLinks;
+  readonly timers: Timers;
+  readonly callers: Pick<LocalCallers, 'request' | 'release'>;
+  readonly limits: CallerLimits;
+  /** The cluster time, if this node leads. */
+  leaderTimeMs(): Millis | undefined;
+  /** Resumes the reads that wait for a caller's buffer to drain. */
+  drained(): void;
+  /** Requests a call to `flush` at the end of this tick. */
+  wake(): void;
+}
+
+/** Reads of large values pause while this much is queued for a peer. */
+const backlogBytes = 2 * 1_048_576;
+/** Above this much, a response is replaced by an error, after which the client retries. */
+const queuedBytesMax = 64 * 1_048_576;
+/** A caller is forgotten after one to two such periods without a request. */
+const callerIdleMs = 60_000;
+/** Callers per peer. The oldest is forgotten first, which only resets its per-connection limits. */
+const callersMax = 16_384;
+
+/** The callers and unsent responses of one peer. */
+interface Origin {
+  readonly callers: Map<number, RemoteCaller>;
+  readonly outbox: RelayOutbox;
+  responses: RelayedResponse[];
+}
+
+class RemoteCaller implements Caller {
+  readonly principal: Principal;
+  readonly address: string;
+  readonly knowsSlots: boolean;
+  readonly knowsHealth: boolean;
+  readonly isGone = false;
+  pendingCount = 0;
+  wasActive = true;
+  /** It has left its peer's table, and is released after its last response. */
+  isForgotten = false;
+  readonly limits: CallerLimits;
+  readonly origin: Origin;
+  private readonly onResponse: (caller: RemoteCaller, response: RelayedResponse) => void;
+
+  constructor(
+    { principal: name, tokenId, address, knowsSlots, knowsHealth }: RelayRequests,
+    limits: CallerLimits,
+    origin: Origin,
+    onResponse: (caller: RemoteCaller, response: RelayedResponse) => void,
+  ) {
+    this.limits = limits;
+    this.origin = origin;
+    this.onResponse = onResponse;
+    this.principal = tokenId === undefined ? { name } : { name, tokenId };
+    this.address = address ?? '';
+    this.knowsSlots = knowsSlots;
+    this.knowsHealth = knowsHealth;
+  }
+
+  get writableBytes(): number {
+    return backlogBytes - this.origin.outbox.bytes;
+  }
+
+  isCancelled(): boolean {
+    return false;
+  }
+
+  respond(response: RelayedResponse): void {
+    this.pendingCount--;
+    this.onResponse(this, response);
+  }
+}
+
+export class Receiver {
+  private readonly origins = new Map<NodeId, Origin>();
+  private readonly finished: RemoteCaller[] = [];
+  private hasResponses = false;
+  private isSweepSet = false;
+  private readonly options: ReceiverOptions;
+
+  constructor(options: ReceiverOptions) {
+    this.options = options;
+  }
+
+  /** Throws `PROTOCOL` for a malformed message, or a frame that cannot be relayed. */
+  receive(peer: NodeId, batch: RelayRequests): void {
+    const frames = decodeClientFrames(batch.message);
+    const caller = this.callerOf(peer, batch);
+    for (const frame of frames) {
+      const { kind } = frame;
+      if (kind !== 'ping' && !isRequestFrame(frame))
+        throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a request`);
+      caller.pendingCount++;
+      if (isRequestFrame(frame)) this.options.callers.request(caller, frame);
+      else
+        caller.respond({
+          kind: 'pong',
+          requestId: frame.requestId,
+          clusterTimeMs: this.options.leaderTimeMs(),
+        });
+    }
+  }
+
+  flush(): void {
+    if (!this.hasResponses) return;
+    this.hasResponses = false;
+    for (const origin of this.origins.values()) {
+      const { responses, outbox } = origin;
+      if (responses.length === 0) continue;
+      origin.responses = [];
+      const isFull = outbox.bytes > queuedBytesMax;
+      for (const message of encode(isFull ? responses.map(overloaded) : responses))
+        outbox.send({ kind: 'relayResponses', message });
+    }
+    for (const caller of this.finished.splice(0)) this.options.callers.release(caller);
+  }
+
+  private readonly onResponse = (caller: RemoteCaller, response: RelayedResponse): void => {
+    caller.origin.responses.push(response);
+    if (caller.isForgotten && caller.pendingCount === 0) this.finished.push(caller);
+    if (!this.hasResponses) this.options.wake();
+    this.hasResponses = true;
+  };
+
+  private callerOf(peer: NodeId, batch: RelayRequests): RemoteCaller {
+    const origin = this.originOf(peer);
+    const { callerId, principal, tokenId } = batch;
+    const known = origin.callers.get(callerId);
+    if (known?.principal.name === principal && known.principal.tokenId === tokenId) {
+      known.wasActive = true;
+      return known;
+    }
+    this.forget(origin, callerId);
+    if (origin.callers.size >= callersMax) {
+      const [oldest = 0] = origin.callers.keys();
+      this.forget(origin, oldest);
+    }
+    const caller = new RemoteCaller(batch, this.options.limits, origin, this.onResponse);
+    origin.callers.set(callerId, caller);
+    this.setSweep();
+    return caller;
+  }
+
+  /** There is one entry for each member that has relayed to this process. */
+  private originOf(peer: NodeId): Origin {
+    const { links, timers, drained } = this.options;
+    const origin = this.origins.get(peer) ?? {
+      callers: new Map<number, RemoteCaller>(),
+      outbox: new RelayOutbox(peer, links, timers, drained),
+      responses: [],
+    };
+    this.origins.set(peer, origin);
+    return origin;
+  }
+
+  private forget(origin: Origin, callerId: number): void {
+    const caller = origin.callers.get(callerId);
+    if (caller === undefined) return;
+    origin.callers.delete(callerId);
+    caller.isForgotten = true;
+    if (caller.pendingCount === 0) this.options.callers.release(caller);
+  }
+
+  private setSweep(): void {
+    if (this.isSweepSet) return;
+    this.isSweepSet = true;
+    this.options.timers.set(callerIdleMs, () => {
+      this.isSweepSet = false;
+      for (const origin of this.origins.values()) {
+        for (const [callerId, caller] of origin.callers) {
+          if (caller.wasActive) caller.wasActive = false;
+          else this.forget(origin, callerId);
+        }
+        if (origin.callers.size > 0) this.setSweep();
+      }
+    });
+  }
+}
+
+/** The request may have been applied. A retry in the same session gets its stored outcome. */
+function overloaded({ requestId }: RelayedResponse): RelayedResponse {
+  const message = `more than ${queuedBytesMax} bytes of responses wait for the relaying node; send fewer requests at a time`;
+  return errorResponse(requestId, 'OVERLOADED', message, 'unknown');
+}
+
+/** A response that cannot be encoded fails only its own request. */
+function encode(responses: readonly RelayedResponse[]): Uint8Array[] {
+  try {
+    const messages = encodeServerMessages(responses);
+    if (messages.every(({ length }) => length <= relayedBytesMax)) return messages;
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+  }
+  if (responses.length > 1) return responses.flatMap((response) => encode([response]));
+  const message = `the response exceeds the ${relayedBytesMax} bytes that can be relayed; request less at a time`;
+  return encodeServerMessages(
+    responses.map(({ requestId }) => errorResponse(requestId, 'TOO_LARGE', message, 'unknown')),
+  );
+}

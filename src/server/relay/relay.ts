@@ -1,0 +1,88 @@
+// Lets any node accept the requests that only the leader can serve. Decides which requests leave this node, and
+// connects the forwarder and the receiver to the links between members.
+
+import type { Millis, NodeId } from '../../base/env.js';
+import type { RelayFrame } from '../../wire/peers/relay-frames.js';
+import type { Caller } from '../api/caller.js';
+import { isMutation, type RequestFrame } from '../api/dispatcher.js';
+import { Forwarder, type ForwarderOptions, type RelayedCaller } from './forwarder.js';
+import { Receiver, type ReceiverOptions } from './receiver.js';
+
+export interface RelayOptions extends ForwarderOptions, ReceiverOptions {
+  leaderId(): NodeId | undefined;
+}
+
+export class Relay {
+  private readonly forwarder: Forwarder;
+  private readonly receiver: Receiver;
+  private readonly options: RelayOptions;
+
+  constructor(options: RelayOptions) {
+    this.options = options;
+    this.forwarder = new Forwarder(options);
+    this.receiver = new Receiver(options);
+  }
+
+  /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
+  get versionObstacle(): string | undefined {
+    const leaderId = this.options.leaderId();
+    if (leaderId === undefined || this.options.links.relayStateOf(leaderId) !== 'unsupported')
+      return undefined;
+    return this.forwarder.obstacle(leaderId);
+  }
+
+  /**
+   * Forwards a request that needs another node, and returns whether it did. While no leader is known, the
+   * request stays here, and is rejected with the reason.
+   */
+  forward(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
+    const { nodeId, leaderId } = this.options;
+    const peer = frame.kind === 'status' ? frame.nodeId : onLeader ? leaderId() : undefined;
+    if (peer === undefined || peer === nodeId) return false;
+    this.forwarder.forward(peer, caller, frame, (response) => {
+      if (response.kind !== 'pong') caller.respond(response);
+    });
+    return true;
+  }
+
+  /** Gets the cluster time from the leader, the only node on which it is current. */
+  clusterTime(caller: RelayedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
+    const leaderId = this.options.leaderId();
+    if (leaderId === undefined || leaderId === this.options.nodeId) {
+      done(this.options.leaderTimeMs());
+      return;
+    }
+    this.forwarder.forward(leaderId, caller, { kind: 'ping', requestId: 0 }, (response) =>
+      done(response.kind === 'pong' ? response.clusterTimeMs : undefined),
+    );
+  }
+
+  /** Handles a frame from an authenticated member. Throws `PROTOCOL` if it is malformed. */
+  receive(peer: NodeId, frame: RelayFrame): void {
+    if (frame.kind === 'relayRequests') this.receiver.receive(peer, frame);
+    else this.forwarder.receive(peer, frame);
+  }
+
+  linkLost(peer: NodeId): void {
+    this.forwarder.linkLost(peer);
+  }
+
+  leaderChanged(leaderId: NodeId | undefined): void {
+    if (leaderId !== undefined) this.forwarder.leaderChanged(leaderId);
+  }
+
+  flush(): void {
+    this.forwarder.flush();
+    this.receiver.flush();
+  }
+
+  /** Fails the requests that this node has forwarded. */
+  closeAll(reason: string): void {
+    this.forwarder.closeAll(reason);
+  }
+}
+
+function needsLeader(frame: RequestFrame): boolean {
+  if (isMutation(frame.kind) || frame.kind === 'members') return true;
+  return 'consistency' in frame && frame.consistency.kind === 'leaderLease';
+}
