@@ -13,6 +13,7 @@ import {
   locationOf,
   repositorySources,
   root,
+  serverEntry,
   target,
   visit,
   type Source,
@@ -105,6 +106,8 @@ const directoryOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec
 function checkImports(source: Source): string[] {
   const directory = directoryOf(source.path);
   if (directory === undefined) return [];
+  // The entry point `kvorum/server` also exports what lies above the gateway.
+  if (source.path === serverEntry) return [];
   const rule = importTable[directory];
   if (rule === undefined) return [`${source.path}: src/${directory} is not in the import table`];
   const violations: string[] = [];

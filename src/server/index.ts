@@ -3,6 +3,7 @@
 export { loadClusterFile, parseClusterConfig, type ClusterConfig } from './config/cluster-file.js';
 export type { ClusterOptions, NodeOptions } from './config/cluster-options.js';
 export { defaultNodeConfig, type NodeConfig } from './config/node-config.js';
-export { startServer, type RunningServer, type ServerOptions } from './server.js';
+export { startServer } from '../gateway/start.js';
+export type { RunningServer, ServerOptions } from './server.js';
 export type { LogLevel } from './observability/logger.js';
 export { KvorumError, errorCodes, type ErrorCode, type Outcome } from '../base/errors.js';

@@ -2,7 +2,7 @@
 // everything in order. This is the boundary between promises and the node's callback-based code.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Disk, Report } from '../base/env.js';
+import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { thisSoftware } from '../kv/format-level.js';
 import { refuseLegacyDirectory } from '../legacy/directory.js';
@@ -108,27 +108,31 @@ export interface RunningServer {
   reload(read: () => ClusterOptions): void;
 }
 
+/** The parts of a node that is about to listen, for the services above it. */
+export interface NodeParts {
+  readonly node: ServerNode;
+  readonly env: { readonly clock: Clock; readonly timers: Timers; readonly entropy: Entropy };
+  readonly listeners: Listeners;
+  readonly metrics: Metrics;
+  /** The options, with the defaults of `cluster` filled in. */
+  readonly options: ServerOptions & { readonly cluster: ClusterConfig };
+  readonly report: Report<NodeEvent>;
+}
+
+/** Adds services to a node. They are stopped after the node, and before its listeners close. */
+export type Mount = (parts: NodeParts) => Stoppable;
+
+interface Stoppable {
+  stop(): void | Promise<void>;
+}
+
 const systemEnv = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
 
 /** Shutdown logs a warning after waiting this long for the disk. */
 const slowDiskMs = 5_000;
 
-/**
- * Starts one node and resolves once it listens; bootstrap and leader election continue in the background.
- * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors), `IDENTITY` (the data
- * directory is in use) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
- * found later: see `stopped`.
- *
- * @example
- * ```ts
- * import { loadClusterFile, startServer } from 'kvorum/server';
- *
- * const cluster = loadClusterFile('cluster.json');
- * const server = await startServer({ nodeId: 'n1', cluster, dataDirectory: 'data/n1' });
- * await server.stop();
- * ```
- */
-export async function startServer(given: ServerOptions): Promise<RunningServer> {
+/** Starts a node with the services that `mount` adds. The options and errors are those of `startServer`. */
+export async function startNode(given: ServerOptions, mount: Mount): Promise<RunningServer> {
   const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
@@ -143,7 +147,7 @@ export async function startServer(given: ServerOptions): Promise<RunningServer> 
   try {
     const plan = planOf(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
-    return await startInDirectory(options, { address, reached, tls }, plan, log);
+    return await startInDirectory(options, { address, reached, tls, mount }, plan, log);
   } catch (error) {
     await log.end();
     throw error;
@@ -165,21 +169,21 @@ function planOf({ members, node }: ClusterConfig, report: Report<NodeEvent>): De
   return plan;
 }
 
-/** The node's addresses and TLS policy. */
+/** The node's addresses and TLS policy, and what is served there. */
 interface Endpoint {
   /** The advertised address. */
   readonly address: string;
   readonly reached: ListenerOptions;
   readonly tls: LoadedTls | undefined;
+  readonly mount: Mount;
 }
 
 async function startInDirectory(
   options: ResolvedOptions,
-  { address, reached, tls }: Endpoint,
+  { address, reached, tls, mount }: Endpoint,
   plan: DescriptorPlan,
   log: NodeLog,
 ): Promise<RunningServer> {
-  const { listen } = reached;
   const { nodeId, dataDirectory } = options;
   const { members, node: config } = options.cluster;
   const events = new EventCounts();
@@ -191,6 +195,7 @@ async function startInDirectory(
   const limits = transportLimits(plan, config);
   const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes });
   const { network } = listeners;
+  const { listen } = reached;
   shed = () => network.shed();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
@@ -215,8 +220,9 @@ async function startInDirectory(
   const metrics = metricsOf(node, listeners, log, scrubber);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, directory, node, report);
+  const mounted = mount({ node, env: systemEnv, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, leases, scrubber], listeners, directory, report);
+    closeAll([metrics, leases, scrubber, mounted], listeners, directory, report);
   network.setHandler(node.handler);
   await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
   node.start();
@@ -227,10 +233,7 @@ async function startInDirectory(
     address,
     listen,
     stopped,
-    stop: async () => {
-      node.stop(() => undefined);
-      await stopped;
-    },
+    stop: () => stopNode(node, stopped),
     status: () => node.status(),
     snapshotBytes: () => node.snapshotFigures.bytesReceived,
     reload: (read) => {
@@ -239,6 +242,11 @@ async function startInDirectory(
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };
+}
+
+async function stopNode(node: ServerNode, stopped: Promise<unknown>): Promise<void> {
+  node.stop(() => undefined);
+  await stopped;
 }
 
 function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
@@ -301,13 +309,13 @@ async function afterClose(
 
 /** Resolves with the error if closing failed. */
 async function closeAll(
-  watching: readonly { stop(): void }[],
+  services: readonly Stoppable[],
   listeners: Listeners,
   directory: DataDir,
   report: Report<NodeEvent>,
 ): Promise<Error | undefined> {
-  for (const each of watching) each.stop();
   try {
+    for (const each of services) await each.stop();
     await listeners.close();
     await closeDataDir(directory, report);
     return undefined;

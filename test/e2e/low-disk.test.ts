@@ -8,7 +8,7 @@ import { mebibyte } from '../../src/base/settings.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { KvorumError } from '../../src/client/index.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
-import { startServer } from '../../src/server/server.js';
+import { startServer } from '../../src/server/index.js';
 import { until } from '../waiting.js';
 import { connectTo, cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
 

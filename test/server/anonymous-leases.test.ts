@@ -15,7 +15,7 @@ import {
   type AnonymousLeasesOptions,
 } from '../../src/server/observability/anonymous-leases.js';
 import { systemEntropy } from '../../src/server/platform.js';
-import { startServer, type RunningServer } from '../../src/server/server.js';
+import { startServer, type RunningServer } from '../../src/server/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import { caOf, issued } from '../certificates/helpers.js';

@@ -12,7 +12,7 @@ import { connect as connectClient } from '../../src/client/index.js';
 import { keyFingerprintOf } from '../../src/certificates/verify.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
-import { startServer, type RunningServer } from '../../src/server/server.js';
+import { startServer, type RunningServer } from '../../src/server/index.js';
 import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
 import { steadyLeader } from '../e2e/processes.js';
 import { upgradeRequest } from '../transport/harness.js';

@@ -74,3 +74,6 @@ export function target(source: Source, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined;
   return posix.join(posix.dirname(source.path), specifier).replace(/\.js$/, '.ts');
 }
+
+/** The entry point `kvorum/server`. It keeps its published path, although it lies above the gateway. */
+export const serverEntry = 'src/server/index.ts';

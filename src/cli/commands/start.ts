@@ -121,7 +121,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   });
   const tooFew = whyNotLoadable(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
-  const { startServer } = await import('../../server/server.js');
+  const { startServer } = await import('../../gateway/start.js');
   const { name, dataDirectory, readCluster, join } = await resolveStartConfig(flags, stopping.signal);
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();

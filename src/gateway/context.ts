@@ -1,0 +1,27 @@
+// What the parts of the gateway share: the node, the environment, and the identity of a principal.
+
+import { KvorumError } from '../base/errors.js';
+import type { Principal } from '../server/api/caller.js';
+import type { ServerNode } from '../server/node.js';
+import type { BackendEnv } from './backend.js';
+
+/** Brackets the time during which a caller waits. The test cluster advances virtual time only then. */
+export interface Activity {
+  begin(): void;
+  end(): void;
+}
+
+export interface GatewayContext {
+  readonly node: ServerNode;
+  readonly env: BackendEnv;
+  readonly activity?: Activity | undefined;
+}
+
+/** Callers with the same key share an engine and a local caller. Calls with different tokens never do. */
+export function keyOf({ name, tokenId }: Principal): string {
+  return tokenId === undefined ? name : `${name}\n${tokenId}`;
+}
+
+export function stoppedError(): KvorumError {
+  return new KvorumError('UNAVAILABLE', 'this node is stopping; try another node');
+}

@@ -1,0 +1,115 @@
+// Keeps one engine for each principal that has written recently. An engine holds a session, and the cluster's
+// session table is bounded, so the pool bounds both the number of engines and the rate at which they are made.
+
+import type { TimerHandle } from '../base/env.js';
+import { KvorumError } from '../base/errors.js';
+import { KvorumClient } from '../client/client.js';
+import { defaultCallTimeoutMs } from '../client/engine/limits.js';
+import { kvLimits } from '../kv/commands.js';
+import type { Principal } from '../server/api/caller.js';
+import { keyOf, stoppedError, type GatewayContext } from './context.js';
+import { GatewayEngine } from './engine.js';
+
+/** Seven nodes with this many engines use about a third of the cluster's sessions. */
+export const enginesMax = 512;
+
+/**
+ * An unused engine is closed after one to two such periods, and none is evicted at a lower age. A closed session
+ * keeps its place in the table until it is this old, so replacing engines faster would fill the table.
+ */
+export const engineIdleMs: number = kvLimits.sessionLifeMs;
+
+export class PooledEngine {
+  readonly engine: GatewayEngine;
+  readonly createdMs: number;
+  /** The calls that are using the engine. */
+  users = 0;
+  wasUsed = true;
+  private madeClient: KvorumClient | undefined;
+
+  constructor(context: GatewayContext, principal: Principal) {
+    this.engine = new GatewayEngine(context, principal);
+    this.createdMs = context.env.clock.nowMs();
+    this.engine.start();
+  }
+
+  get client(): KvorumClient {
+    return (this.madeClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
+  }
+
+  release(): void {
+    this.users--;
+    this.wasUsed = true;
+  }
+}
+
+export class EnginePool {
+  private readonly context: GatewayContext;
+  /** Oldest first. */
+  private readonly engines = new Map<string, PooledEngine>();
+  private sweepTimer: TimerHandle | undefined;
+  private isClosed = false;
+
+  constructor(context: GatewayContext) {
+    this.context = context;
+  }
+
+  get size(): number {
+    return this.engines.size;
+  }
+
+  /** The caller must `release` the engine. Throws `OVERLOADED` at the limit, and `UNAVAILABLE` after `close`. */
+  acquire(principal: Principal): PooledEngine {
+    const key = keyOf(principal);
+    const pooled = this.engines.get(key) ?? this.create(key, principal);
+    pooled.users++;
+    return pooled;
+  }
+
+  close(): void {
+    this.isClosed = true;
+    if (this.sweepTimer !== undefined) this.context.env.timers.clear(this.sweepTimer);
+    for (const { engine } of this.engines.values()) engine.shutDown(stoppedError().message);
+    this.engines.clear();
+  }
+
+  private create(key: string, principal: Principal): PooledEngine {
+    if (this.isClosed) throw stoppedError();
+    if (this.engines.size >= enginesMax && !this.evict()) {
+      const message = `this node is forwarding writes for ${enginesMax} users or tokens, which is its limit; retry later or use another node`;
+      throw new KvorumError('OVERLOADED', message, { details: { enginesMax } });
+    }
+    const pooled = new PooledEngine(this.context, principal);
+    this.engines.set(key, pooled);
+    this.setSweep();
+    return pooled;
+  }
+
+  private evict(): boolean {
+    const newestMs = this.context.env.clock.nowMs() - engineIdleMs;
+    for (const [key, pooled] of this.engines) {
+      if (pooled.createdMs > newestMs) return false;
+      if (pooled.users > 0) continue;
+      this.remove(key, pooled);
+      return true;
+    }
+    return false;
+  }
+
+  private remove(key: string, { engine }: PooledEngine): void {
+    this.engines.delete(key);
+    engine.close(() => undefined);
+  }
+
+  private setSweep(): void {
+    if (this.sweepTimer !== undefined || this.engines.size === 0) return;
+    this.sweepTimer = this.context.env.timers.set(engineIdleMs, () => {
+      this.sweepTimer = undefined;
+      for (const [key, pooled] of this.engines) {
+        if (pooled.users === 0 && !pooled.wasUsed) this.remove(key, pooled);
+        pooled.wasUsed = false;
+      }
+      this.setSweep();
+    });
+  }
+}

@@ -1,0 +1,138 @@
+// The client engine of one principal. It is connected to its own node in process, and the node relays its
+// writes to the leader. Sessions, retries and outcomes are therefore exactly those of a native client.
+
+import { KvorumError } from '../base/errors.js';
+import type { Connection } from '../client/engine/connection.js';
+import { ClientEngine } from '../client/engine/engine.js';
+import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../client/engine/env.js';
+import type { PendingRequest, SentRequest } from '../client/engine/pending-request.js';
+import { requestRule, type EngineDone, type EngineRequest } from '../client/engine/requests.js';
+import type { Principal } from '../server/api/caller.js';
+import type { InProcessLink } from '../server/api/in-process-links.js';
+import type { ErrorResponse } from '../wire/clients/responses.js';
+import type { GatewayContext } from './context.js';
+
+/** Bytes of keys and values in one principal's pending requests. */
+export const engineBytesMax = 64 * 1_048_576;
+
+class InProcessNetwork implements ClientNetwork {
+  readonly principal: string | undefined;
+  private readonly links = new Map<LinkId, InProcessLink>();
+  private lastId = 0;
+  private readonly context: GatewayContext;
+  private readonly caller: Principal;
+  private readonly handler: () => ClientNetworkHandler;
+
+  constructor(context: GatewayContext, caller: Principal, handler: () => ClientNetworkHandler) {
+    this.principal = caller.name === 'anonymous' ? undefined : caller.name;
+    this.context = context;
+    this.caller = caller;
+    this.handler = handler;
+  }
+
+  open(): LinkId {
+    const id = ++this.lastId;
+    const link = this.context.node.connect(this.caller, {
+      onMessage: (message) => this.handler().onMessage(id, message),
+      onClosed: (reason) => {
+        this.links.delete(id);
+        this.handler().onClosed(id, reason);
+      },
+    });
+    this.links.set(id, link);
+    this.context.env.timers.defer(() => this.handler().onOpen(id));
+    return id;
+  }
+
+  send(id: LinkId, message: Uint8Array): boolean {
+    return this.links.get(id)?.send(message) ?? false;
+  }
+
+  close(id: LinkId): void {
+    this.links.get(id)?.close();
+    this.links.delete(id);
+  }
+
+  bufferedBytes(): number {
+    return 0;
+  }
+
+  /** Closes all links and notifies the engine at once. */
+  disconnect(reason: string): void {
+    for (const id of [...this.links.keys()]) {
+      this.close(id);
+      this.handler().onClosed(id, reason);
+    }
+  }
+}
+
+export class GatewayEngine extends ClientEngine {
+  /** Resolves once the first attempt to connect has ended, after which the members are known. */
+  readonly dialed: Promise<void>;
+  private onDialed: () => void = () => undefined;
+  private readonly gateway: GatewayContext;
+  private readonly network: InProcessNetwork;
+
+  constructor(gateway: GatewayContext, principal: Principal) {
+    const network: InProcessNetwork = new InProcessNetwork(gateway, principal, () => this.handler);
+    const limits = { requestBytesMax: engineBytesMax };
+    super({ ...gateway.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
+    this.gateway = gateway;
+    this.network = network;
+    this.dialed = new Promise((resolve) => (this.onDialed = resolve));
+  }
+
+  /** Fails all pending requests without closing the session, which needs a running node. */
+  shutDown(reason: string): void {
+    this.network.disconnect(reason);
+    this.close(() => undefined);
+    this.onDialed();
+  }
+
+  override onReady(connection: Connection): void {
+    super.onReady(connection);
+    this.onDialed();
+  }
+
+  override onLost(connection: Connection, requests: readonly SentRequest[]): void {
+    super.onLost(connection, requests);
+    this.onDialed();
+  }
+
+  /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
+  protected override rejection(request: PendingRequest): KvorumError | undefined {
+    const obstacle = requestRule(request.request).takesEffect ? this.gateway.node.versionObstacle : undefined;
+    return obstacle === undefined ? super.rejection(request) : new KvorumError('UNAVAILABLE', obstacle);
+  }
+
+  /**
+   * Many callers share this engine. If each invalid first write cost a session, one of them could use up the
+   * connection's quota of new sessions. Assuming wrongly that a session is open is safe: the next write is
+   * rejected without effect, and retried in a new session.
+   */
+  protected override opensSession(response: ErrorResponse): boolean {
+    const { code, outcome } = response;
+    return (
+      super.opensSession(response) ||
+      (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED'))
+    );
+  }
+
+  protected override beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
+    const { activity } = this.gateway;
+    if (activity === undefined) return done;
+    activity.begin();
+    return (result) => {
+      activity.end();
+      done(result);
+    };
+  }
+
+  override beginWait(): void {
+    this.gateway.activity?.begin();
+  }
+
+  override endWait(): void {
+    this.gateway.activity?.end();
+  }
+}

@@ -1,0 +1,140 @@
+// Implements `Backend` on one node: commands go through the principal's engine, and queries and watches
+// straight to the node.
+
+import { KvorumError } from '../base/errors.js';
+import { submitAbortable } from '../client/abort-signals.js';
+import type { KvorumClient } from '../client/client.js';
+import type { EngineDone } from '../client/engine/requests.js';
+import type { Revision } from '../kv/commands.js';
+import type {
+  Backend,
+  BackendEnv,
+  Call,
+  ClusterInfo,
+  Command,
+  Principal,
+  Query,
+  ResultOf,
+  WatchHandle,
+  WatchReader,
+  WatchRequest,
+} from './backend.js';
+import { stoppedError, type GatewayContext } from './context.js';
+import { EnginePool } from './engine-pool.js';
+import { PrincipalCallers } from './local-callers.js';
+import { Queries } from './queries.js';
+import { checkCommand, timeoutOf } from './validation.js';
+import { Watches } from './watches.js';
+
+/** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
+const probe = { kind: 'get', key: '\0' } as const;
+
+export class Gateway implements Backend {
+  readonly env: BackendEnv;
+  private readonly context: GatewayContext;
+  private readonly engines: EnginePool;
+  private readonly callers: PrincipalCallers;
+  private readonly queries: Queries;
+  private readonly watches: Watches;
+
+  constructor(context: GatewayContext) {
+    this.env = context.env;
+    this.context = context;
+    this.engines = new EnginePool(context);
+    this.callers = new PrincipalCallers(context);
+    this.queries = new Queries(context, this.callers);
+    this.watches = new Watches(context, this.callers);
+  }
+
+  /** The number of principals that have an engine. */
+  get engineCount(): number {
+    return this.engines.size;
+  }
+
+  execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>> {
+    return new Promise((resolve, reject) => {
+      const timeoutMs = timeoutOf(call);
+      checkCommand(command);
+      const pooled = this.engines.acquire(call.principal);
+      const done: EngineDone = (result) => {
+        pooled.release();
+        if (result instanceof KvorumError) reject(withoutClosed(result));
+        else resolve(result as unknown as ResultOf<Request>);
+      };
+      if (call.signal === undefined) pooled.engine.submit(command, timeoutMs, done);
+      else submitAbortable(pooled.engine, command, timeoutMs, call.signal, done);
+    });
+  }
+
+  query<Request extends Query>(query: Request, call: Call): Promise<ResultOf<Request>> {
+    return this.queries.run(query, call) as unknown as Promise<ResultOf<Request>>;
+  }
+
+  async readIndex(call: Call): Promise<Revision> {
+    return (await this.query(probe, call)).revision;
+  }
+
+  /** A follower otherwise learns of a commit only with the next entry or heartbeat. */
+  async waitForRevision(revision: Revision, call: Call): Promise<void> {
+    if ((this.context.node.stateMachine?.revision ?? -1) >= revision) return;
+    await this.query({ ...probe, minRevision: revision }, call);
+  }
+
+  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
+    return this.watches.open(request, principal, creditBytes, reader);
+  }
+
+  async withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T> {
+    const pooled = this.engines.acquire(principal);
+    try {
+      await this.waitFor(pooled.engine.dialed);
+      return await use(pooled.client);
+    } catch (error) {
+      throw KvorumError.is(error) ? withoutClosed(error) : error;
+    } finally {
+      pooled.release();
+    }
+  }
+
+  cluster(): ClusterInfo | undefined {
+    const { node } = this.context;
+    const hello = node.serverHello();
+    const revision = node.stateMachine?.revision;
+    if (typeof hello === 'string' || revision === undefined) return undefined;
+    const { clusterId, nodeId, leaderId, term, formatLevel, members } = hello;
+    return { clusterId, nodeId, leaderId, term, revision, formatLevel, members };
+  }
+
+  status(): ReturnType<Backend['status']> {
+    const { node } = this.context;
+    return { status: node.status(), health: node.health };
+  }
+
+  readiness(): Promise<string | undefined> {
+    return this.waitFor(new Promise((resolve) => this.context.node.readiness(resolve)));
+  }
+
+  /** Fails all pending calls and ends all watches with `UNAVAILABLE`. Call it once the node has stopped. */
+  close(): void {
+    this.queries.close();
+    this.watches.isClosed = true;
+    this.callers.close(stoppedError().message);
+    this.engines.close();
+    this.watches.deliver();
+  }
+
+  private waitFor<T>(promise: Promise<T>): Promise<T> {
+    const { activity } = this.context;
+    if (activity === undefined) return promise;
+    activity.begin();
+    return promise.finally(() => activity.end());
+  }
+}
+
+/** An engine is closed under a call only when the node stops, which for the caller is unavailability. */
+function withoutClosed(error: KvorumError): KvorumError {
+  if (error.code !== 'CLOSED') return error;
+  const { outcome } = error;
+  const effect = outcome === 'unknown' ? '; the request may have taken effect' : '; try another node';
+  return new KvorumError('UNAVAILABLE', `this node is stopping${effect}`, { outcome, cause: error });
+}

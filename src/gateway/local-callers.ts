@@ -1,0 +1,100 @@
+// Represents each principal to the node as one local caller, for its queries and watches. The node schedules
+// heavy reads and streams fairly between callers, so one principal cannot starve another.
+
+import type { TimerHandle } from '../base/env.js';
+import type { CallerLimits, Principal, ResponseFrame } from '../server/api/caller.js';
+import type { StreamCaller } from '../server/api/streams.js';
+import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
+import { keyOf, type GatewayContext } from './context.js';
+
+/** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
+const limits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
+
+/** A caller without requests or streams is released within this time. */
+const sweepMs = 10_000;
+
+/** The handlers run inside the node, so they must not call it. */
+export class PrincipalCaller implements StreamCaller {
+  readonly principal: Principal;
+  readonly limits = limits;
+  readonly address = '';
+  readonly knowsSlots = false;
+  readonly knowsHealth = true;
+  readonly isGone = false;
+  /** Watches are limited by their credit, and queries by the adapters. */
+  readonly writableBytes = Infinity;
+  readonly requests = new Map<number, (response: ResponseFrame) => void>();
+  readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
+  lastId = 0;
+
+  constructor(principal: Principal) {
+    this.principal = principal;
+  }
+
+  isCancelled(requestId: number): boolean {
+    return !this.requests.has(requestId);
+  }
+
+  respond(response: ResponseFrame): void {
+    const handler = this.requests.get(response.requestId);
+    this.requests.delete(response.requestId);
+    handler?.(response);
+  }
+
+  sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
+    for (const frame of frames) {
+      this.streams.get(frame.requestId)?.(frame);
+      if (frame.kind === 'streamEnd') this.streams.delete(frame.requestId);
+    }
+  }
+}
+
+export class PrincipalCallers {
+  private readonly context: GatewayContext;
+  private readonly callers = new Map<string, PrincipalCaller>();
+  private sweepTimer: TimerHandle | undefined;
+
+  constructor(context: GatewayContext) {
+    this.context = context;
+  }
+
+  /** The caller stays valid as long as it has a request or a stream. */
+  of(principal: Principal): PrincipalCaller {
+    const key = keyOf(principal);
+    let caller = this.callers.get(key);
+    if (caller === undefined) {
+      caller = new PrincipalCaller(principal);
+      this.callers.set(key, caller);
+      this.setSweep();
+    }
+    return caller;
+  }
+
+  /** Ends all requests and streams with `UNAVAILABLE`. */
+  close(message: string): void {
+    if (this.sweepTimer !== undefined) this.context.env.timers.clear(this.sweepTimer);
+    const code = 'UNAVAILABLE';
+    for (const caller of this.callers.values()) {
+      this.context.node.local.release(caller);
+      for (const requestId of [...caller.requests.keys()])
+        caller.respond({ kind: 'error', requestId, code, message, outcome: 'none' });
+      caller.sendFrames(
+        [...caller.streams.keys()].map((requestId) => ({ kind: 'streamEnd', requestId, code, message })),
+      );
+    }
+    this.callers.clear();
+  }
+
+  private setSweep(): void {
+    if (this.sweepTimer !== undefined || this.callers.size === 0) return;
+    this.sweepTimer = this.context.env.timers.set(sweepMs, () => {
+      this.sweepTimer = undefined;
+      for (const [key, caller] of this.callers) {
+        if (caller.requests.size > 0 || caller.streams.size > 0) continue;
+        this.callers.delete(key);
+        this.context.node.local.release(caller);
+      }
+      this.setSweep();
+    });
+  }
+}

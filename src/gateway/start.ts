@@ -1,0 +1,37 @@
+// Starts a node together with its gateway and the protocol adapters on its port.
+
+import { setImmediate as nextTick } from 'node:timers/promises';
+import { startNode, type RunningServer, type ServerOptions } from '../server/server.js';
+import { mountAdapters } from './adapters.js';
+import { Gateway } from './gateway.js';
+
+/**
+ * Starts one node and resolves once it listens; bootstrap and leader election continue in the background.
+ * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors), `IDENTITY` (the data
+ * directory is in use) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
+ * found later: see `stopped`.
+ *
+ * @example
+ * ```ts
+ * import { loadClusterFile, startServer } from 'kvorum/server';
+ *
+ * const cluster = loadClusterFile('cluster.json');
+ * const server = await startServer({ nodeId: 'n1', cluster, dataDirectory: 'data/n1' });
+ * await server.stop();
+ * ```
+ */
+export function startServer(given: ServerOptions): Promise<RunningServer> {
+  return startNode(given, (parts) => {
+    const gateway = new Gateway({ node: parts.node, env: parts.env });
+    const adapters = mountAdapters(gateway, parts);
+    return {
+      stop: async () => {
+        // The node's last responses reach the engines first, and the adapters then pass them on.
+        await nextTick();
+        gateway.close();
+        await nextTick();
+        for (const adapter of adapters) await adapter.stop();
+      },
+    };
+  });
+}

@@ -1,0 +1,61 @@
+// Checks an adapter's requests against the limits of the wire protocol. The node and the engine assume that
+// these hold, so an adapter's mistake must fail here, as one call, instead of stopping the node.
+
+import { KvorumError } from '../base/errors.js';
+import { defaultCallTimeoutMs } from '../client/engine/limits.js';
+import { transactionTooLarge } from '../client/engine/transaction-limits.js';
+import { clientCommand, type SessionHeader } from '../kv/commands.js';
+import { clientFrames, type ClientFrame } from '../wire/clients/requests.js';
+import { decodeClientCommand, encodeCommand } from '../wire/commands/command-codec.js';
+import type { Frame } from '../wire/frame.js';
+import { timeoutMsMax } from '../wire/limits.js';
+import type { Call, Command } from './backend.js';
+
+const anySession: SessionHeader = {
+  sessionId: '\0'.repeat(16),
+  createdClusterTimeMs: 0,
+  sequence: 1,
+  acknowledgedThrough: 0,
+};
+
+export function timeoutOf({ timeoutMs = defaultCallTimeoutMs }: Call): number {
+  if (timeoutMs > 0 && timeoutMs <= timeoutMsMax) return Math.ceil(timeoutMs);
+  throw new KvorumError('INVALID_ARGUMENT', `timeoutMs must be 1 .. ${timeoutMsMax}, not ${timeoutMs}`);
+}
+
+/** Returns the frame that `build` makes. Throws `INVALID_ARGUMENT` or `TOO_LARGE` if a node would reject it. */
+export function checkFrame<T extends ClientFrame>(build: () => T): T {
+  return checked(() => {
+    const frame = build();
+    const declared = clientFrames[frame.kind] as unknown as Frame<ClientFrame>;
+    declared.decode(declared.encode(frame));
+    return frame;
+  });
+}
+
+/** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a command that cannot be encoded. */
+export function checkCommand(command: Command): void {
+  if (command.kind === 'changeMember') {
+    checkFrame(() => ({ ...command, requestId: 0, timeoutMs: 1 }));
+    return;
+  }
+  const { operation, guard } = command;
+  if (
+    operation.kind === 'closeSession' ||
+    (operation.kind === 'transaction') !== (command.kind === 'transaction')
+  )
+    throw new KvorumError('INVALID_ARGUMENT', `a ${command.kind} command cannot hold a ${operation.kind}`);
+  const tooLarge = operation.kind === 'transaction' ? transactionTooLarge(operation, guard) : undefined;
+  if (tooLarge !== undefined) throw tooLarge;
+  checked(() => decodeClientCommand(encodeCommand(clientCommand(anySession, operation, guard, undefined))));
+}
+
+export function checked<T>(run: () => T): T {
+  try {
+    return run();
+  } catch (cause) {
+    if (KvorumError.is(cause, 'TOO_LARGE') || KvorumError.is(cause, 'INVALID_ARGUMENT')) throw cause;
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new KvorumError('INVALID_ARGUMENT', `the request is invalid: ${reason}`, { cause });
+  }
+}

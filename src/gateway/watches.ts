@@ -1,0 +1,123 @@
+// Runs watches on the node, in process. The node produces events in the middle of its own work, so they are
+// queued and passed to their readers afterwards, all in one deferred step.
+
+import { KvorumError } from '../base/errors.js';
+import { errorOf } from '../client/engine/retry-policy.js';
+import { rejectedStream, validateStreamRequest } from '../client/engine/streams.js';
+import type { Principal } from '../server/api/caller.js';
+import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
+import {
+  decodeWatchFrames,
+  decodeWatchRequest,
+  encodeWatchRequest,
+  watchTopic,
+} from '../wire/clients/watches.js';
+import type { WatchHandle, WatchReader, WatchRequest } from './backend.js';
+import { stoppedError, type GatewayContext } from './context.js';
+import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
+import { checked } from './validation.js';
+
+class LocalWatch implements WatchHandle {
+  readonly requestId: number;
+  private readonly context: GatewayContext;
+  private readonly caller: PrincipalCaller;
+  private readonly reader: WatchReader;
+  /** Bytes that the reader has received and not consumed. */
+  private heldBytes = 0;
+  private isEnded = false;
+
+  constructor(context: GatewayContext, caller: PrincipalCaller, reader: WatchReader) {
+    this.requestId = ++caller.lastId;
+    this.context = context;
+    this.caller = caller;
+    this.reader = reader;
+  }
+
+  consumed(consumedBytes: number): void {
+    const bytes = Math.min(consumedBytes, this.heldBytes);
+    if (this.isEnded || !(bytes > 0)) return;
+    this.heldBytes -= bytes;
+    this.context.node.local.credit(this.caller, { kind: 'streamCredit', requestId: this.requestId, bytes });
+  }
+
+  close(): void {
+    if (this.isEnded) return;
+    const { caller, requestId } = this;
+    this.isEnded = true;
+    caller.streams.delete(requestId);
+    this.context.node.local.closeStream(caller, { kind: 'closeStream', requestId });
+  }
+
+  deliver(frame: StreamData | StreamEnd): void {
+    if (this.isEnded) return;
+    if (frame.kind === 'streamEnd') {
+      this.isEnded = true;
+      this.reader.end(errorOf(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
+      return;
+    }
+    this.heldBytes += frame.payload.length;
+    try {
+      this.reader.events(decodeWatchFrames(frame.payload), frame.payload.length);
+    } catch (cause) {
+      // One reader's failure must not cost the other watches of this step their events.
+      this.close();
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      this.reader.end(new KvorumError('INTERNAL', `the watch failed: ${reason}`, { cause }));
+    }
+  }
+}
+
+export class Watches {
+  isClosed = false;
+  private readonly context: GatewayContext;
+  private readonly callers: PrincipalCallers;
+  /** Bounded by the watches' credit. */
+  private queue: { readonly watch: LocalWatch; readonly frame: StreamData | StreamEnd }[] = [];
+
+  constructor(context: GatewayContext, callers: PrincipalCallers) {
+    this.context = context;
+    this.callers = callers;
+  }
+
+  open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
+    const { node, env } = this.context;
+    const argument = this.isClosed ? stoppedError() : argumentOf(request, creditBytes);
+    if (argument instanceof KvorumError) {
+      const ended = { data: () => undefined, end: () => reader.end(argument) };
+      return rejectedStream(argument, ended, (callback) => env.timers.defer(callback));
+    }
+    const caller = this.callers.of(principal);
+    const watch = new LocalWatch(this.context, caller, reader);
+    const { requestId } = watch;
+    caller.streams.set(requestId, (frame) => {
+      if (this.queue.push({ watch, frame }) === 1) env.timers.defer(() => this.deliver());
+    });
+    node.local.openStream(caller, {
+      kind: 'openStream',
+      requestId,
+      topic: watchTopic,
+      argument,
+      creditBytes,
+    });
+    return watch;
+  }
+
+  /** Passes the queued events to their readers. */
+  deliver(): void {
+    const { queue } = this;
+    this.queue = [];
+    for (const { watch, frame } of queue) watch.deliver(frame);
+  }
+}
+
+function argumentOf(request: WatchRequest, creditBytes: number): Uint8Array | KvorumError {
+  try {
+    const argument = checked(() => encodeWatchRequest(request));
+    const error = validateStreamRequest({ topic: watchTopic, argument, creditBytes });
+    if (error === undefined) checked(() => decodeWatchRequest(argument));
+    return error ?? argument;
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    return error;
+  }
+}
