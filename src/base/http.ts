@@ -42,7 +42,7 @@ export interface ApiResponse {
   /**
    * A streamed body, instead of `body`. The next part is requested only when the connection can take it, and a
    * caller that stops reading is disconnected. A stream that waits must end when the request's signal aborts.
-   * It may never be started, so it must acquire its resources in its first step.
+   * If the stream is never started, as for HEAD, the signal aborts too.
    */
   readonly stream?: AsyncIterable<string | Uint8Array> | undefined;
 }

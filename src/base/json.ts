@@ -1,5 +1,5 @@
-// Parses JSON that people edit. `JSON.parse` keeps only the last of two equal keys, and on Node 20 does not
-// report the line of an error, so the text is scanned first.
+// Parses JSON that people edit or that callers send. `JSON.parse` keeps only the last of two equal keys, rounds
+// large integers, has no limits, and on Node 20 does not report the line of an error.
 
 /**
  * The deepest nesting allowed. It is far more than any configuration needs, and far less than the call stack
@@ -11,38 +11,57 @@ const whitespace = /[ \t\r\n]*/y;
 const stringPart = /[^"\\\u0000-\u001f]+|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 const literal = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.])/y;
 
-/** Throws a `SyntaxError` whose message starts with `line L, column C: `. */
-export function parseJsonStrictly(text: string): unknown {
-  new JsonScanner(text).document();
-  return JSON.parse(text);
+export interface JsonOptions {
+  /** The most values, at all levels together. More throw a `RangeError`. Default: no limit. */
+  readonly valuesMax?: number;
+  /** Converts a number, given as it was written. Default: `Number`. */
+  readonly numberOf?: (written: string) => unknown;
 }
 
-class JsonScanner {
-  private readonly text: string;
-  private offset = 0;
+/** Throws a `SyntaxError` whose message starts with `line L, column C: `. */
+export function parseJsonStrictly(text: string, options: JsonOptions = {}): unknown {
+  return new JsonParser(text, options).document();
+}
 
-  constructor(text: string) {
+class JsonParser {
+  private readonly text: string;
+  private readonly options: JsonOptions;
+  private offset = 0;
+  private values = 0;
+
+  constructor(text: string, options: JsonOptions) {
     this.text = text;
+    this.options = options;
   }
 
-  document(): void {
-    this.value(0);
+  document(): unknown {
+    const value = this.value(0);
     this.skip(whitespace);
     if (this.offset < this.text.length) throw this.unexpected('the end of the file');
+    return value;
   }
 
-  private value(depth: number): void {
+  private value(depth: number): unknown {
+    const { valuesMax = Infinity, numberOf = Number } = this.options;
     if (depth > depthMax) throw this.error(`values are nested more than ${depthMax} levels deep`);
+    if (++this.values > valuesMax) throw new RangeError(`it has more than ${valuesMax} values`);
     if (this.accept('{')) {
       const keyOffsets = new Map<string, number>();
-      this.items('}', () => this.property(keyOffsets, depth));
-    } else if (this.accept('[')) {
-      this.items(']', () => this.value(depth + 1));
-    } else if (this.peek() === '"') {
-      this.string();
-    } else if (!this.skip(literal)) {
-      throw this.unexpected('a value');
+      const properties: [string, unknown][] = [];
+      this.items('}', () => properties.push(this.property(keyOffsets, depth)));
+      // Unlike an assignment, this makes `__proto__` an ordinary property.
+      return Object.fromEntries(properties);
     }
+    if (this.accept('[')) {
+      const items: unknown[] = [];
+      this.items(']', () => items.push(this.value(depth + 1)));
+      return items;
+    }
+    if (this.peek() === '"') return this.string();
+    const start = this.offset;
+    if (!this.skip(literal)) throw this.unexpected('a value');
+    const written = this.text.slice(start, this.offset);
+    return /^[tfn]/.test(written) ? JSON.parse(written) : numberOf(written);
   }
 
   private items(close: string, item: () => void): void {
@@ -56,7 +75,7 @@ class JsonScanner {
     }
   }
 
-  private property(keyOffsets: Map<string, number>, depth: number): void {
+  private property(keyOffsets: Map<string, number>, depth: number): [string, unknown] {
     if (this.peek() !== '"') throw this.unexpected('a key in double quotes');
     const start = this.offset;
     const key = this.string();
@@ -67,7 +86,7 @@ class JsonScanner {
     }
     keyOffsets.set(key, start);
     if (!this.accept(':')) throw this.unexpected('a colon');
-    this.value(depth + 1);
+    return [key, this.value(depth + 1)];
   }
 
   private string(): string {
@@ -109,8 +128,15 @@ class JsonScanner {
   }
 
   private position(offset: number): { readonly line: number; readonly column: number } {
-    const lines = this.text.slice(0, offset).split(/\r\n|\r|\n/);
-    return { line: lines.length, column: (lines.at(-1)?.length ?? 0) + 1 };
+    const { text } = this;
+    let line = 1;
+    let lineStart = 0;
+    for (let at = 0; at < offset; at++) {
+      if (text[at] !== '\n' && (text[at] !== '\r' || text[at + 1] === '\n')) continue;
+      line++;
+      lineStart = at + 1;
+    }
+    return { line, column: offset - lineStart + 1 };
   }
 }
 

@@ -79,7 +79,8 @@ export class ApiExchange implements ApiRequest {
     if (!this.hasBody) return Promise.resolve(noBytes);
     if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(tooLarge(bytesMax));
     if (this.request.destroyed) return Promise.reject(disconnected());
-    if (this.headers['expect'] !== undefined) this.response.writeContinue();
+    if (this.headers['expect'] !== undefined && this.request.httpVersion === '1.1')
+      this.response.writeContinue();
     return new Promise((resolve, reject) => this.readBody(bytesMax, resolve, reject));
   }
 
@@ -93,6 +94,7 @@ export class ApiExchange implements ApiRequest {
   send({ status, headers, body = '', stream }: ApiResponse): Promise<void> | undefined {
     const { request, response } = this;
     this.bodyBytes = 0;
+    if (stream !== undefined && (request.socket.destroyed || this.method === 'HEAD')) this.abort();
     if (request.socket.destroyed) return undefined;
     // A flat list is the form of headers that Node writes with the least work.
     const fields: string[] = [];
