@@ -15,6 +15,7 @@ import { identityAt, isName, nameRule } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
+import { httpFields, type HttpConfig } from './http.js';
 import { membersMax } from './members.js';
 import { divideMemory } from './memory-budget.js';
 import {
@@ -41,6 +42,8 @@ export interface ClusterConfig {
   readonly node: NodeConfig;
   /** The TLS settings; `undefined` turns off encryption and client authentication. */
   readonly tls?: TlsConfig | undefined;
+  /** The settings of the HTTP API, which is on by default. */
+  readonly http?: HttpConfig | undefined;
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
@@ -96,6 +99,7 @@ const clusterFile = z.strictObject({
     .max(membersMax),
   leaderLease: z.boolean().optional(),
   ...groups,
+  http: httpFields.optional(),
 });
 
 /**
@@ -131,6 +135,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === undefined) return Object.keys(clusterFile.shape);
   if (part === 'members') return Object.keys(clusterFile.shape.members.element.shape);
   if (part === 'tls') return Object.keys(tlsFields.shape);
+  if (part === 'http') return Object.keys(httpFields.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
   return settings === undefined ? [] : Object.keys(settings);
 }
@@ -229,6 +234,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     healthOf: given('health'),
     node,
     tls: tlsOf(parsed.data, source),
+    http: parsed.data.http,
   };
 }
 

@@ -1,0 +1,114 @@
+// The HTTP API under /v1: applies the browser rules, authenticates the caller, validates the request against
+// its route and runs the route's handler. It uses no sockets and no real timers, so the simulator can run it.
+
+import type { Report } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ApiHandler, ApiRequest } from '../../base/http.js';
+import type { HttpConfig } from '../../server/config/http.js';
+import type { NodeEvent } from '../../server/events.js';
+import type { Backend } from '../backend.js';
+import { authenticate } from './authenticate.js';
+import { BrowserRules, preflightHeaders } from './browser.js';
+import { headerOf } from './headers.js';
+import { parseJsonBody } from './json-body.js';
+import { errorReply, HttpError, invalid } from './problem.js';
+import { revisionHeader, type Reply } from './reply.js';
+import { RequestSweeper } from './request-sweeper.js';
+import type { Route } from './route.js';
+import { Router, type Endpoint } from './router.js';
+import { routes } from './routes/index.js';
+
+export const apiPrefix = '/v1';
+
+export interface HttpApiOptions {
+  readonly backend: Backend;
+  readonly config?: HttpConfig | undefined;
+  /** The addresses in the cluster file, which are accepted in `Host` like those of the current members. */
+  readonly addresses?: readonly string[] | undefined;
+  readonly report: Report<NodeEvent>;
+}
+
+export interface HttpApi {
+  /** Serves the requests under `apiPrefix`. Never rejects. */
+  readonly handle: ApiHandler;
+  /** For other adapters that browsers can reach. */
+  readonly browserRules: BrowserRules;
+  /** Stops the deletion of old idempotency records. */
+  stop(): void;
+}
+
+const router = new Router(routes);
+const noBytes = new Uint8Array(0);
+
+export function createHttpApi({ backend, config = {}, addresses = [], report }: HttpApiOptions): HttpApi {
+  const browserRules = new BrowserRules(config, () => [
+    ...addresses,
+    ...(backend.cluster()?.members ?? []).map(({ address }) => address),
+  ]);
+  const sweeper = new RequestSweeper(backend);
+  const handle = async (request: ApiRequest): Promise<Reply> => {
+    let cors: Record<string, string> | undefined;
+    let reply: Reply;
+    try {
+      browserRules.checkHost(request);
+      cors = browserRules.checkOrigin(request);
+      const isPreflight = cors !== undefined && request.method === 'OPTIONS';
+      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, request);
+    } catch (error) {
+      const isExpected = error instanceof HttpError || KvorumError.is(error);
+      reply = errorReply(isExpected ? error : internalError(request, error, report));
+    }
+    reply.headers[revisionHeader] ??= String(backend.cluster()?.revision ?? 0);
+    if (cors !== undefined) Object.assign(reply.headers, cors);
+    return reply;
+  };
+  return { handle, browserRules, stop: () => sweeper.stop() };
+}
+
+async function serve(backend: Backend, request: ApiRequest): Promise<Reply> {
+  const { endpoint, pathValue } = router.match(request.method, request.path);
+  const { route } = endpoint;
+  const principal = await authenticate(request);
+  request.admit();
+  const parameters = endpoint.parser.parse(pathValue, request.query);
+  checkHeaders(endpoint, request);
+  let bytes: Uint8Array = noBytes;
+  if (route.body !== undefined) bytes = await request.body(route.body.bytesMax);
+  else if ((request.headers['content-length'] ?? request.headers['transfer-encoding']) !== undefined)
+    await rejectBody(route, request);
+  const json = route.body?.schema === undefined ? undefined : parseJsonBody(bytes, route.body.schema);
+  const call = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };
+  return await route.handle({ backend, request, call, parameters, bytes, json });
+}
+
+function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequest): void {
+  for (const name of rejectedHeaders) {
+    if (headers[name] !== undefined)
+      throw invalid(`${route.method} ${route.path} does not support the header ${name}; remove it`);
+  }
+  if (route.body === undefined) return;
+  if ((headers['content-encoding'] ?? 'identity') !== 'identity')
+    throw new HttpError(415, 'INVALID_ARGUMENT', 'Content-Encoding is not supported; send the body as it is');
+  // A page can send a POST of any other type to another site without asking that site first.
+  const needsJson = route.method === 'POST' || route.body.schema !== undefined;
+  if (needsJson && !/^application\/json[ \t]*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '')) {
+    const message = `${route.method} ${route.path} needs the header Content-Type: application/json`;
+    throw new HttpError(415, 'INVALID_ARGUMENT', message);
+  }
+}
+
+/** A body may hold what the caller meant as a condition, so it is not ignored. */
+async function rejectBody({ method, path }: Route, request: ApiRequest): Promise<void> {
+  try {
+    await request.body(0);
+  } catch (error) {
+    throw KvorumError.is(error, 'TOO_LARGE') ? invalid(`${method} ${path} takes no body; remove it`) : error;
+  }
+}
+
+/** A bug may have struck after a write was submitted, so only a read certainly had no effect. */
+function internalError({ method, path }: ApiRequest, error: unknown, report: Report<NodeEvent>): KvorumError {
+  report({ kind: 'httpRequestFailed', path: path.split('/', 3).join('/'), error: String(error) });
+  const outcome = method === 'GET' || method === 'HEAD' ? 'none' : 'unknown';
+  return new KvorumError('INTERNAL', 'internal error; see the log of the node', { outcome });
+}

@@ -1,0 +1,145 @@
+// Applies a write at most once per `Idempotency-Key`, on whichever nodes its copies arrive. The write runs inside
+// a transaction that also stores a record of it, and only if no such record exists.
+//
+// Records are filed by hour, so that old ones can be deleted by prefix (request-sweeper.ts). A request looks at
+// the previous and the next hour too: a record therefore counts for at least an hour, and the nodes' clocks may
+// differ.
+
+import { createHash } from 'node:crypto';
+import { defined } from '../../base/assert.js';
+import { fromByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { formatKey } from '../../client/call-errors.js';
+import type { Entry } from '../../client/entry.js';
+import type { Step, Transaction, TransactionResult } from '../../client/transactions/types.js';
+import type { Guard, Revision } from '../../kv/commands.js';
+import { userOf } from './authenticate.js';
+import { HttpError } from './problem.js';
+import type { Reply } from './reply.js';
+import type { Context } from './route.js';
+
+export const recordsPrefix = 'kvorum/requests/';
+
+export function hourOf(wallMs: number): number {
+  return Math.floor(wallMs / 3_600_000);
+}
+
+export interface IdempotentWrite {
+  readonly idempotencyKey: string;
+  /** With the body and the guard, this identifies the request. It is compared as JSON. */
+  readonly identity: readonly unknown[];
+  readonly transaction: Transaction;
+  readonly guard: Guard | undefined;
+  /** The key of a delete. The record then says whether it existed. */
+  readonly deletedKey?: Uint8Array;
+}
+
+export interface IdempotentResult {
+  readonly revision: Revision;
+  readonly succeeded: boolean;
+  readonly deleted?: number | undefined;
+  /** `undefined` if an earlier request was applied instead of this one. */
+  readonly results: TransactionResult['results'] | undefined;
+}
+
+/** The value of a record. Its revision is that of the write. */
+interface RequestRecord {
+  readonly request: string;
+  readonly succeeded: boolean;
+  readonly deleted?: number;
+}
+
+export async function writeOnce(context: Context, write: IdempotentWrite): Promise<IdempotentResult> {
+  const { backend, call, bytes } = context;
+  const { guard } = write;
+  const request = sha256(JSON.stringify([write.identity, guard]), bytes);
+  const hour = hourOf(backend.env.clock.wallMs());
+  const [directory, name] = [`${recordsPrefix}${userOf(call.principal)}`, sha256(write.idempotencyKey)];
+  const keyAt = (at: number): string => `${directory}/${at}/${name}`;
+  const keys = [hour - 1, hour, hour + 1].map(keyAt);
+  // The guard is a compare, because a repeated request must get its result even if the lock is lost by then.
+  const isHeld = guard && { key: fromByteString(guard.key), createRevision: guard.createRevision };
+  const wrapped: Transaction = {
+    compare: [...keys.map((key) => ({ key, exists: false })), ...(isHeld === undefined ? [] : [isHeld])],
+    success: [{ transaction: recording(write, keyAt(hour), request) }],
+    failure: keys.map((key) => ({ get: key })),
+  };
+  const { succeeded, results, revision } = await backend
+    .withClient(call.principal, (client) => client.txn(wrapped, { timeoutMs: call.timeoutMs }))
+    .catch(asUnknownIfResultGone);
+  if (succeeded) {
+    const outcome = defined(results[0]?.transaction, 'the outcome of an idempotent write');
+    const own = outcome.results.slice(0, -1);
+    return { revision, succeeded: outcome.succeeded, deleted: own[0]?.deleted, results: own };
+  }
+  const earlier = results.find(({ entry }) => entry !== undefined)?.entry;
+  if (earlier !== undefined) return replay(earlier, request);
+  const { key, createRevision } = defined(guard, 'the guard that failed');
+  const message = `the lock ${formatKey(key)} is not held under token ${createRevision}; nothing was changed`;
+  throw new KvorumError('GUARD_FAILED', message);
+}
+
+/** Marks the response to a repeated request. */
+export function markIfReplayed(reply: Reply, { results }: IdempotentResult): Reply {
+  if (results === undefined) reply.headers['idempotent-replayed'] = 'true';
+  return reply;
+}
+
+/** The transaction with one more step in each branch, which stores the record. */
+function recording({ transaction, deletedKey }: IdempotentWrite, key: string, request: string): Transaction {
+  const store = (outcome: Omit<RequestRecord, 'request'>): Step => ({
+    put: key,
+    value: JSON.stringify({ request, ...outcome }),
+  });
+  const storeDeletion = (deleted: Uint8Array): Step => ({
+    // A compare sees the state before the whole transaction.
+    transaction: {
+      compare: [{ key: deleted, exists: true }],
+      success: [store({ succeeded: true, deleted: 1 })],
+      failure: [store({ succeeded: true, deleted: 0 })],
+    },
+  });
+  const { compare, success = [], failure = [] } = transaction;
+  return {
+    compare,
+    success: [...success, deletedKey === undefined ? store({ succeeded: true }) : storeDeletion(deletedKey)],
+    failure: [...failure, store({ succeeded: false })],
+  };
+}
+
+function replay(entry: Entry, request: string): IdempotentResult {
+  const record = recordOf(entry);
+  if (record?.request !== request) {
+    const message =
+      'this Idempotency-Key was already used for a different request; use a new key for each request';
+    throw new HttpError(422, 'IDEMPOTENCY_MISMATCH', message);
+  }
+  return {
+    revision: entry.modRevision,
+    succeeded: record.succeeded,
+    deleted: record.deleted,
+    results: undefined,
+  };
+}
+
+/** A record is an ordinary key, so its user may have overwritten it with anything. */
+function recordOf(entry: Entry): RequestRecord | null {
+  try {
+    return entry.json<RequestRecord | null>();
+  } catch {
+    return null;
+  }
+}
+
+/** The write was applied, but which branch it took is lost. A retry reads that from the record. */
+function asUnknownIfResultGone(error: unknown): never {
+  if (!KvorumError.is(error, 'RESULT_GONE')) throw error;
+  const message = 'the result is no longer available; repeat the request with the same Idempotency-Key';
+  throw new KvorumError('RESULT_GONE', message, { outcome: 'unknown', cause: error });
+}
+
+function sha256(...parts: readonly (string | Uint8Array)[]): string {
+  const hash = createHash('sha256');
+  for (const part of parts) hash.update(part);
+  return hash.digest('hex');
+}

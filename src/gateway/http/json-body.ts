@@ -1,0 +1,61 @@
+// Parses and validates a JSON request body. Errors name the position or the field.
+
+import { isUtf8 } from 'node:buffer';
+import type { z } from 'zod';
+import { asBuffer } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { parseJsonStrictly } from '../../base/json.js';
+import { invalid } from './problem.js';
+
+/** Enough for the largest transaction. It bounds the time for which one body blocks the event loop. */
+const valuesMax = 100_000;
+
+/** A number that a double would change, such as `1.10` or an integer above 2^53. */
+export class WrittenNumber {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+function numberOf(written: string): number | WrittenNumber {
+  const number = Number(written);
+  return Number.isSafeInteger(number) && String(number) === written ? number : new WrittenNumber(written);
+}
+
+export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>): T {
+  const parsed = schema.safeParse(bytes.length === 0 ? {} : jsonOf(bytes), { error: describeIssue });
+  if (parsed.success) return parsed.data;
+  const { path = [], message = 'is invalid' } = parsed.error.issues[0] ?? {};
+  const field = path.map((part) => (typeof part === 'number' ? `[${part}]` : `.${String(part)}`)).join('');
+  throw invalid(`${field === '' ? 'the body' : field.slice(1)} ${message}`);
+}
+
+function jsonOf(bytes: Uint8Array): unknown {
+  if (!isUtf8(bytes))
+    throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
+  try {
+    // Some Windows tools write a byte order mark.
+    return parseJsonStrictly(
+      asBuffer(bytes)
+        .toString()
+        .replace(/^\ufeff/, ''),
+      { valuesMax, numberOf },
+    );
+  } catch (error) {
+    const { message } = error as Error;
+    if (error instanceof RangeError) throw new KvorumError('TOO_LARGE', `the body is too large: ${message}`);
+    throw invalid(`the body is not JSON: ${message}`);
+  }
+}
+
+/** A phrase to follow the name of the field. A schema's own message takes precedence. */
+export function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
+  if (issue.code === 'unrecognized_keys') {
+    const known = Object.keys((issue.inst as z.ZodObject | undefined)?.shape ?? {}).join(', ') || 'none';
+    return `has the unknown field ${JSON.stringify(issue.keys[0]?.slice(0, 80))}; its fields are: ${known}`;
+  }
+  if (issue.code !== 'invalid_type') return undefined;
+  return issue.input === undefined ? 'is missing' : `must be of type ${issue.expected}`;
+}

@@ -1,0 +1,112 @@
+// Generates the OpenAPI 3.1 document from the route table.
+
+import { z } from 'zod';
+import { defined } from '../../base/assert.js';
+import { packageVersion } from '../../server/version.js';
+import { headerDescriptions } from './headers.js';
+import type { Json } from './reply.js';
+import { pathParameterOf, type ResponseSpec, type Route } from './route.js';
+import { components, problemSchema, referenceTo } from './schemas.js';
+
+const conversion = {
+  io: 'input',
+  // Without a format, generators for Java and Go choose 32 bits, which revisions and lease ids exceed.
+  override: ({ jsonSchema }: { jsonSchema: Json }): void => {
+    if (jsonSchema['type'] === 'integer') jsonSchema['format'] = 'int64';
+  },
+} as const;
+
+const binary = { type: 'string', format: 'binary' };
+
+const responseHeaders = {
+  'Kvorum-Revision': {
+    description:
+      'The revision that the request read or wrote; otherwise the latest that the node has applied.',
+    schema: { type: 'integer', format: 'int64' },
+  },
+};
+const entityTagHeader = {
+  ETag: { description: "The key's modRevision in double quotes.", schema: { type: 'string' } },
+};
+
+export function openApiDocument(routes: readonly Route[]): Json {
+  const paths: Record<string, Json> = {};
+  for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
+  const { schemas } = z.toJSONSchema(components, { ...conversion, uri: referenceTo });
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'kvorum',
+      version: packageVersion,
+      description: 'A strongly consistent key-value store. Every node serves every route.',
+      license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
+    },
+    servers: [{ url: '/' }],
+    paths,
+    components: {
+      schemas: Object.fromEntries(Object.entries(schemas).map(([id, schema]) => [id, embedded(schema)])),
+    },
+  };
+}
+
+/** Removes the keywords that belong only at the root of a schema file. */
+function embedded(schema: object): Json {
+  return Object.fromEntries(Object.entries(schema).filter(([name]) => name !== '$schema' && name !== '$id'));
+}
+
+function operationOf(route: Route): Json {
+  const { operationId, summary, description, headers = [], body } = route;
+  const parameters = Object.entries(route.parameters).map(([name, schema]) => {
+    const { description: meaning, ...type } = embedded(z.toJSONSchema(schema, conversion));
+    const place = name === pathParameterOf(route) ? 'path' : 'query';
+    return {
+      name,
+      in: place,
+      required: !(schema instanceof z.ZodOptional),
+      description: meaning,
+      schema: type,
+    };
+  });
+  const headerParameters = headers.map((name) => ({
+    name,
+    in: 'header',
+    required: false,
+    description: headerDescriptions[name],
+    schema: { type: 'string' },
+  }));
+  const responses = Object.entries(route.responses).map(([status, spec]) => [
+    status,
+    Number(status) >= 400 ? problemResponse(spec.description) : responseOf(route, spec),
+  ]);
+  const otherErrors = 'An error. With 504 a write may have been applied; with any other status it was not.';
+  return {
+    operationId,
+    summary,
+    description,
+    parameters: [...parameters, ...headerParameters],
+    requestBody: body && { required: true, content: contentOf(body.schema, 'application/octet-stream') },
+    responses: { ...Object.fromEntries(responses), default: problemResponse(otherErrors) },
+  };
+}
+
+function responseOf({ method, path }: Route, { description, schema, mediaType }: ResponseSpec): Json {
+  const hasTag = path.startsWith('/v1/kv') && method !== 'DELETE';
+  const headers = { ...responseHeaders, ...(hasTag ? entityTagHeader : {}) };
+  return { description, headers, content: contentOf(schema, mediaType) };
+}
+
+function problemResponse(description: string): Json {
+  const content = { 'application/problem+json': { schema: reference(problemSchema) } };
+  return { description, headers: responseHeaders, content };
+}
+
+/** JSON if there is a schema, otherwise bytes or text of `mediaType`. */
+function contentOf(schema: z.ZodType | undefined, mediaType: string | undefined): Json | undefined {
+  if (schema !== undefined) return { 'application/json': { schema: reference(schema) } };
+  if (mediaType === undefined) return undefined;
+  return { [mediaType]: { schema: mediaType.startsWith('text/') ? { type: 'string' } : binary } };
+}
+
+function reference(schema: z.ZodType): Json {
+  return { $ref: referenceTo(defined(components.get(schema), 'the name of a schema').id) };
+}

@@ -1,0 +1,139 @@
+// The parameters that several routes share, and the validation of a request's parameters against a route's
+// schemas. A parameter of type string is a `ByteString`.
+
+import { z } from 'zod';
+import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import * as check from '../../client/arguments.js';
+import { formatKey } from '../../client/call-errors.js';
+import { nextKey } from '../../client/key-order.js';
+import { kvLimits, type KeySpan } from '../../kv/commands.js';
+import type { Consistency } from '../../wire/clients/consistency.js';
+import { invalid } from './problem.js';
+import { forEachParameter, percentDecode } from './target.js';
+
+export type Shape = Readonly<Record<string, z.ZodType>>;
+export type ParametersOf<S extends Shape> = { readonly [Name in keyof S]: z.output<S[Name]> };
+
+/** The longest wait of one request. Proxies commonly give up after 60 s. */
+export const waitMsMax = 50_000;
+
+export function integer(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodInt {
+  const error = `must be an integer ${max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`}`;
+  return z.int({ error }).min(min, { error }).max(max, { error });
+}
+
+export function flag(description: string): z.ZodOptional<z.ZodBoolean> {
+  return z.boolean({ error: 'must be true or false' }).optional().describe(description);
+}
+
+/** The length is checked separately, because too long a key is `TOO_LARGE`. */
+export const key = z.string().min(1, 'must not be empty').describe('The key: 1 to 4,096 bytes.');
+export const leaseId = integer(1).describe('The id of a lease.');
+export const ttlMs = integer(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
+
+export const callParameters = {
+  timeoutMs: integer(1, waitMsMax).optional().describe('How long the node keeps trying. Default 10,000.'),
+};
+
+export const spanParameters = {
+  prefix: z.string().optional().describe('The keys that start with this. Excludes start and end.'),
+  start: z.string().optional().describe('The first key, inclusive.'),
+  end: z.string().optional().describe('The end of the range, exclusive.'),
+};
+
+export const readParameters = {
+  revision: integer(1).optional().describe('Reads the state at this past revision.'),
+  minRevision: integer(0).optional().describe('Waits until the node has applied this revision.'),
+  consistency: z
+    .enum(
+      ['linearizable', 'leaderLease', 'serializable'],
+      'must be linearizable, leaderLease or serializable',
+    )
+    .optional()
+    .describe('Default linearizable. A serializable read needs no quorum and may be stale.'),
+  maxStalenessMs: integer(0, 2 ** 31 - 1)
+    .optional()
+    .describe('Accepts a state that is at most this old. Excludes consistency.'),
+  ...callParameters,
+};
+
+export function consistencyOf(given: ParametersOf<typeof readParameters>): Consistency | undefined {
+  const { consistency, maxStalenessMs } = given;
+  if (maxStalenessMs === undefined) return consistency === undefined ? undefined : { kind: consistency };
+  if (consistency === undefined) return { kind: 'bounded', maxStalenessMs };
+  throw invalid('consistency and maxStalenessMs exclude each other; give one of them');
+}
+
+/** The selected keys: all of them if nothing is given. */
+export function spanOf(
+  given: ParametersOf<typeof spanParameters> & { key?: ByteString | undefined },
+): KeySpan {
+  const [prefix, start, end] = [given.prefix, given.start, given.end].map((bound) =>
+    bound === undefined ? undefined : fromByteString(bound),
+  );
+  if (given.key === undefined) return check.rangeOf({ prefix, start, end });
+  if ((prefix ?? start ?? end) === undefined) return { start: given.key, end: nextKey(given.key) };
+  throw invalid('key excludes prefix, start and end; give either a key or a range');
+}
+
+interface Parameter {
+  readonly schema: z.ZodType;
+  readonly convert: (name: string, text: ByteString) => unknown;
+}
+
+const flags: Readonly<Record<string, boolean>> = { '': true, true: true, 1: true, false: false, 0: false };
+
+/** Text that is not of the parameter's type stays text, so that the schema rejects it. */
+function converterOf(name: string, schema: z.ZodType): Parameter['convert'] {
+  const { type } = (schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema).def;
+  if (type === 'number') return (_, text) => (/^\d{1,16}$/.test(text) ? Number(text) : text);
+  if (type === 'boolean') return (_, text) => (Object.hasOwn(flags, text) ? flags[text] : text);
+  return name === 'cursor' ? (_, text) => text : withinKeyLimit;
+}
+
+function withinKeyLimit(name: string, bytes: ByteString): ByteString {
+  const { keyBytesMax } = kvLimits;
+  if (bytes.length <= keyBytesMax) return bytes;
+  throw new KvorumError('TOO_LARGE', `${name} has ${bytes.length} bytes, over the limit of ${keyBytesMax}`);
+}
+
+/** Validates only the parameters that are given, which for a plain get or put is one. */
+export class ParameterParser {
+  private readonly parameters = new Map<string, Parameter>();
+  private readonly required: string[] = [];
+  private readonly pathName: string | undefined;
+
+  /** `pathName` is the parameter that is part of the path, if there is one. */
+  constructor(shape: Shape, pathName: string | undefined) {
+    this.pathName = pathName;
+    for (const [name, schema] of Object.entries(shape)) {
+      this.parameters.set(name, { schema, convert: converterOf(name, schema) });
+      if (!(schema instanceof z.ZodOptional)) this.required.push(name);
+    }
+  }
+
+  /** Both arguments are still percent-encoded. */
+  parse(pathValue: string, query: string): Record<string, unknown> {
+    const values: Record<string, unknown> = {};
+    if (this.pathName !== undefined) this.add(values, this.pathName, percentDecode(pathValue));
+    forEachParameter(query, (name, text) => this.add(values, name, text));
+    for (const name of this.required) {
+      if (values[name] === undefined) throw invalid(`the parameter ${name} is missing`);
+    }
+    return values;
+  }
+
+  private add(values: Record<string, unknown>, name: string, text: ByteString): void {
+    const parameter = this.parameters.get(name);
+    if (parameter === undefined) {
+      const known = [...this.parameters.keys()].join(', ') || 'none';
+      throw invalid(`unknown parameter "${formatKey(name)}"; the parameters of this route are: ${known}`);
+    }
+    if (values[name] !== undefined) throw invalid(`the parameter ${name} is given twice; give it once`);
+    const parsed = parameter.schema.safeParse(parameter.convert(name, text));
+    if (!parsed.success)
+      throw invalid(`${name} ${parsed.error.issues[0]?.message}, not "${formatKey(text)}"`);
+    values[name] = parsed.data;
+  }
+}

@@ -1,0 +1,63 @@
+// Builds successful responses, and the JSON form of records. Bytes that are not UTF-8 are sent as base64, in a
+// field whose name ends in `Base64`.
+
+import { isUtf8 } from 'node:buffer';
+import { asBuffer, fromByteString, type ByteString } from '../../base/bytes.js';
+import type { ApiResponse } from '../../base/http.js';
+import type { KeyRecord, Revision } from '../../kv/commands.js';
+
+export interface Reply extends ApiResponse {
+  readonly headers: Record<string, string>;
+}
+
+export type Json = Record<string, unknown>;
+
+export const revisionHeader = 'kvorum-revision';
+
+/** Without `revision`, the response gets the latest revision that this node has applied. */
+export function jsonReply(body: unknown, revision?: Revision, status = 200): Reply {
+  const headers: Record<string, string> = {
+    'content-type': 'application/json',
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+  };
+  if (revision !== undefined) headers[revisionHeader] = String(revision);
+  return { status, headers, body: `${JSON.stringify(body)}\n` };
+}
+
+const nonAscii = /[\x80-\xff]/;
+
+/** The text of which these are the UTF-8 bytes, or `undefined` if they are not UTF-8. */
+export function textOf(bytes: ByteString): string | undefined {
+  if (!nonAscii.test(bytes)) return bytes;
+  const buffer = asBuffer(fromByteString(bytes));
+  return isUtf8(buffer) ? buffer.toString() : undefined;
+}
+
+export function keyToJson(key: ByteString, json: Json = {}): Json {
+  const text = textOf(key);
+  if (text === undefined) json['keyBase64'] = asBuffer(fromByteString(key)).toString('base64');
+  else json['key'] = text;
+  return json;
+}
+
+export function recordToJson(record: KeyRecord, keysOnly = false, json: Json = {}): Json {
+  keyToJson(record.key, json);
+  if (record.version === 0) json['value'] = null;
+  else if (!keysOnly) {
+    const value = asBuffer(record.value);
+    if (isUtf8(value)) json['value'] = value.toString();
+    else json['valueBase64'] = value.toString('base64');
+  }
+  json['createRevision'] = record.createRevision;
+  json['modRevision'] = record.version === 0 ? 0 : record.modRevision;
+  json['version'] = record.version;
+  json['leaseId'] = record.leaseId;
+  return json;
+}
+
+/** A put or, if the record's version is 0, a delete. */
+export function eventToJson(record: KeyRecord, keysOnly = false): Json {
+  const kind = record.version === 0 ? 'delete' : 'put';
+  return recordToJson(record, keysOnly, { kind, revision: record.modRevision });
+}

@@ -1,0 +1,93 @@
+// Deletes the idempotency records that no request looks at any more. Only the leader does, so that the nodes do
+// not repeat each other's work. Leases are not used, because their number is limited and a restore ends them.
+
+import { prefixEnd, type ByteString } from '../../base/bytes.js';
+import type { TimerHandle } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { nextKey } from '../../client/key-order.js';
+import { anonymous } from '../../server/api/caller.js';
+import type { Backend, Call } from '../backend.js';
+import { hourOf, recordsPrefix } from './idempotency.js';
+
+const checkIntervalMs = 5_000;
+const sweepIntervalMs = 60_000;
+/** Records are kept this much longer, for nodes whose clocks are behind the leader's. */
+const clockSkewMs = 300_000;
+/** Records per delete, so that no command delays other writes for long. */
+const batchSize = 1_000;
+const hourDirectory = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
+
+export class RequestSweeper {
+  private readonly backend: Backend;
+  private readonly call: Call = { principal: anonymous };
+  private timer: TimerHandle | undefined;
+  private dueMs = 0;
+  private isStopped = false;
+
+  constructor(backend: Backend) {
+    this.backend = backend;
+    this.schedule();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    if (this.timer !== undefined) this.backend.env.timers.clear(this.timer);
+    this.timer = undefined;
+  }
+
+  private get isLeader(): boolean {
+    const cluster = this.isStopped ? undefined : this.backend.cluster();
+    return cluster !== undefined && cluster.leaderId === cluster.nodeId;
+  }
+
+  private schedule(): void {
+    if (!this.isStopped) this.timer = this.backend.env.timers.set(checkIntervalMs, () => void this.check());
+  }
+
+  private async check(): Promise<void> {
+    const { clock } = this.backend.env;
+    this.timer = undefined;
+    try {
+      if (this.isLeader && clock.nowMs() >= this.dueMs) {
+        this.dueMs = clock.nowMs() + sweepIntervalMs;
+        await this.sweep(hourOf(clock.wallMs() - clockSkewMs) - 1);
+      }
+    } catch (error) {
+      // The next sweep, here or on the next leader, continues the work.
+      if (!KvorumError.is(error)) throw error;
+    }
+    this.schedule();
+  }
+
+  /** Visits each user's hours with one seek each. */
+  private async sweep(oldestKeptHour: number): Promise<void> {
+    let start: ByteString | undefined = recordsPrefix;
+    while (start !== undefined && this.isLeader) {
+      const [key] = await this.keysFrom(start, recordsPrefix, 1);
+      if (key === undefined) return;
+      const [directory, hour] = hourDirectory.exec(key) ?? [];
+      if (directory !== undefined && Number(hour) < oldestKeptHour) await this.deleteAll(directory);
+      start = directory === undefined ? nextKey(key) : prefixEnd(directory);
+    }
+  }
+
+  private async deleteAll(directory: ByteString): Promise<void> {
+    for (let start = directory; this.isLeader;) {
+      const last = (await this.keysFrom(start, directory, batchSize)).at(-1);
+      const end = last === undefined ? undefined : nextKey(last);
+      if (end === undefined) return;
+      await this.backend.execute(
+        { kind: 'write', operation: { kind: 'deleteRange', start, end } },
+        this.call,
+      );
+      start = end;
+    }
+  }
+
+  private async keysFrom(start: ByteString, prefix: ByteString, limit: number): Promise<ByteString[]> {
+    if (!start.startsWith(prefix)) return [];
+    const page = { start, end: prefixEnd(prefix), limit, reverse: false, keysOnly: true };
+    const query = { kind: 'range', ...page, consistency: { kind: 'serializable' } } as const;
+    return (await this.backend.query(query, this.call)).records.map(({ key }) => key);
+  }
+}

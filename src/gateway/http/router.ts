@@ -1,0 +1,77 @@
+// Finds the route of a request.
+
+import { formatKey } from '../../client/call-errors.js';
+import { unsupportedHeaders } from './headers.js';
+import { ParameterParser } from './parameters.js';
+import { HttpError } from './problem.js';
+import { pathParameterOf, type Route } from './route.js';
+import { checkPath } from './target.js';
+
+/** A route with what is computed from it once. */
+export interface Endpoint {
+  readonly route: Route;
+  readonly parser: ParameterParser;
+  readonly rejectedHeaders: readonly string[];
+}
+
+/** The routes of one path. For a path with a parameter, `before` and `after` surround it. */
+interface Resource {
+  readonly before: string;
+  readonly after: string | undefined;
+  readonly allowsSlashes: boolean;
+  readonly methods: Map<string, Endpoint>;
+}
+
+export interface Match {
+  readonly endpoint: Endpoint;
+  /** The path's parameter, still percent-encoded; empty if it has none. */
+  readonly pathValue: string;
+}
+
+export class Router {
+  private readonly resources: Resource[];
+
+  constructor(routes: readonly Route[]) {
+    const byPath = new Map<string, Resource>();
+    for (const route of routes) {
+      const name = pathParameterOf(route);
+      const [before = '', after] = route.path.split(/\{\w+\}/);
+      const resource = byPath.get(route.path) ?? {
+        before,
+        after,
+        allowsSlashes: name === 'key',
+        methods: new Map(),
+      };
+      byPath.set(route.path, resource);
+      resource.methods.set(route.method, {
+        route,
+        parser: new ParameterParser(route.parameters, name),
+        rejectedHeaders: route.method === 'GET' ? [] : unsupportedHeaders(route.headers ?? []),
+      });
+    }
+    this.resources = [...byPath.values()];
+  }
+
+  /** Throws for an unsafe or unknown path, and for a method that the path does not have. */
+  match(method: string, path: string): Match {
+    checkPath(path);
+    for (const resource of this.resources) {
+      const pathValue = valueIn(path, resource);
+      if (pathValue === undefined) continue;
+      const endpoint = resource.methods.get(method === 'HEAD' ? 'GET' : method);
+      if (endpoint !== undefined) return { endpoint, pathValue };
+      const allow = [...resource.methods.keys()].join(', ').replace('GET', 'GET, HEAD');
+      const message = `${formatKey(path)} does not support ${method}; its methods are ${allow}`;
+      throw new HttpError(405, 'INVALID_ARGUMENT', message, { allow });
+    }
+    const message = `${formatKey(path)} is not a route; /v1/openapi.json lists the routes`;
+    throw new HttpError(404, 'UNKNOWN_ROUTE', message);
+  }
+}
+
+function valueIn(path: string, { before, after, allowsSlashes }: Resource): string | undefined {
+  if (after === undefined) return path === before ? '' : undefined;
+  if (!path.startsWith(before) || !path.endsWith(after)) return undefined;
+  const value = path.slice(before.length, path.length - after.length);
+  return value !== '' && (allowsSlashes || !value.includes('/')) ? value : undefined;
+}

@@ -1,0 +1,96 @@
+// `GET /v1/changes`: a watch by long polling. A response holds whole revisions only, so its position is a
+// revision and a caller never sees half of a transaction.
+
+import { z } from 'zod';
+import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
+import { subMax, wireLimits } from '../../../wire/limits.js';
+import { callParameters, integer, key, spanOf, spanParameters, waitMsMax } from '../parameters.js';
+import { eventToJson, jsonReply } from '../reply.js';
+import { route, type Context } from '../route.js';
+import { count, eventSchema, named } from '../schemas.js';
+import { awaitChange, changesAfter } from '../watch-queue.js';
+
+const limitMax = 1_000;
+
+const changesPage = named(
+  'ChangesPage',
+  z.object({
+    events: z.array(eventSchema),
+    position: count.describe('Pass this as after in the next request.'),
+    more: z.boolean().describe('Whether further changes may be available at once.'),
+  }),
+);
+
+interface Page {
+  readonly changes: readonly ChangeRecord[];
+  readonly position: Revision;
+  readonly more: boolean;
+}
+
+export const changesRoute = route({
+  method: 'GET',
+  path: '/v1/changes',
+  operationId: 'getChanges',
+  summary: 'Read the changes after a revision, or wait for the next',
+  parameters: {
+    key: key.optional(),
+    ...spanParameters,
+    after: integer(0)
+      .optional()
+      .describe('The position of the previous response. Default: the current revision.'),
+    waitMs: integer(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
+    limit: integer(1, limitMax)
+      .optional()
+      .describe('The most events, unless one revision has more. Default 1,000.'),
+    ...callParameters,
+  },
+  responses: {
+    200: { description: 'The changes, which are none if the wait ended first.', schema: changesPage },
+    410: { description: 'The changes were compacted. Read the range again and continue at its revision.' },
+  },
+  async handle(context) {
+    const { backend, call, parameters } = context;
+    const { after, waitMs = 0, limit = limitMax } = parameters;
+    const span = spanOf(parameters);
+    const untilMs = backend.env.clock.nowMs() + waitMs;
+    let page = await readPage(context, span, after ?? (await backend.readIndex(call)), limit);
+    if (page.changes.length === 0 && waitMs > 0) {
+      const { isChanged, revision } = await awaitChange(
+        context,
+        changesAfter([span], page.position),
+        untilMs,
+      );
+      page = isChanged ? await readPage(context, span, revision, limit) : { ...page, position: revision };
+    }
+    const { changes, position, more } = page;
+    return jsonReply({ events: changes.map((change) => eventToJson(change)), position, more }, position);
+  },
+});
+
+async function readPage(context: Context, span: KeySpan, after: Revision, limit: number): Promise<Page> {
+  const { backend, call } = context;
+  // One change more than the limit shows whether the last revision within the limit is complete.
+  const query = {
+    kind: 'changes',
+    ...span,
+    afterRevision: after,
+    afterSub: subMax,
+    limit: limit + 1,
+  } as const;
+  const first = await backend.query(query, call);
+  const last = first.changes.at(-1);
+  if (last === undefined || (!first.more && first.changes.length <= limit))
+    return { changes: first.changes, position: first.revision, more: false };
+  const revision = last.modRevision;
+  const complete = first.changes.filter(({ modRevision }) => modRevision < revision);
+  if (complete.length > 0) return { changes: complete, position: revision - 1, more: true };
+  // The page is part of one revision, whose size the limits of a command bound.
+  let { changes, more } = first;
+  while (more) {
+    const position = { afterRevision: revision, afterSub: changes.at(-1)?.sub ?? 0, revision };
+    const rest = await backend.query({ ...query, ...position, limit: wireLimits.pageRecordsMax }, call);
+    changes = changes.concat(rest.changes);
+    ({ more } = rest);
+  }
+  return { changes, position: revision, more: revision < first.revision };
+}

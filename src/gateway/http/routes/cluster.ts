@@ -1,0 +1,73 @@
+// The routes that describe the cluster and the caller.
+
+import { z } from 'zod';
+import { statusToJson } from '../../../client/json.js';
+import { userOf } from '../authenticate.js';
+import { callParameters } from '../parameters.js';
+import { jsonReply } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { count, named } from '../schemas.js';
+
+const nodeIds = z.array(z.string()).nullable();
+
+const nodeReport = named(
+  'NodeReport',
+  z.looseObject({
+    id: z.string(),
+    address: z.string(),
+    reachable: z.boolean(),
+    reason: z.string().optional().describe('Why the node is not reachable.'),
+    role: z.string().optional(),
+    term: count.optional(),
+    revision: count.optional(),
+    version: z.string().optional(),
+  }),
+);
+
+const status = named(
+  'Status',
+  z.object({
+    clusterId: z.string().nullable(),
+    leader: z.string().nullable(),
+    term: count,
+    principal: z.string().optional(),
+    voters: nodeIds,
+    learners: nodeIds,
+    unavailable: nodeIds,
+    notJoined: nodeIds,
+    hasQuorum: z.boolean().nullable(),
+    failuresTolerated: count.nullable(),
+    nodes: z.array(nodeReport),
+  }),
+);
+
+const caller = named(
+  'Caller',
+  z.object({ principal: z.string().describe('The URI of the identity, or anonymous.'), user: z.string() }),
+);
+
+export const clusterRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/status',
+    operationId: 'getStatus',
+    summary: 'Describe every node, as this node reaches it',
+    parameters: callParameters,
+    responses: { 200: { description: 'The status, also without a quorum.', schema: status } },
+    async handle({ backend, call: { principal, timeoutMs } }) {
+      return jsonReply(
+        statusToJson(await backend.withClient(principal, (client) => client.status({ timeoutMs }))),
+      );
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/whoami',
+    operationId: 'whoami',
+    summary: 'Show the identity of the caller',
+    parameters: {},
+    responses: { 200: { description: 'The identity.', schema: caller } },
+    handle: ({ call: { principal } }) =>
+      Promise.resolve(jsonReply({ principal: principal.name, user: userOf(principal) })),
+  }),
+];

@@ -1,0 +1,40 @@
+// The route table of the HTTP API.
+
+import { z } from 'zod';
+import { openApiDocument } from '../openapi.js';
+import { jsonReply, type Json } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { named } from '../schemas.js';
+import { changesRoute } from './changes.js';
+import { clusterRoutes } from './cluster.js';
+import { keyRoutes } from './keys.js';
+import { leaseRoutes } from './leases.js';
+import { lockRoutes } from './locks.js';
+import { rangeRoutes } from './ranges.js';
+import { transactionRoute } from './transactions.js';
+import { watchRoute } from './watch.js';
+
+let document: Json | undefined;
+
+const openApiRoute = route({
+  method: 'GET',
+  path: '/v1/openapi.json',
+  operationId: 'getOpenApi',
+  summary: 'Describe this API',
+  parameters: {},
+  responses: { 200: { description: 'This document.', schema: named('OpenApi', z.looseObject({})) } },
+  handle: () => Promise.resolve(jsonReply((document ??= openApiDocument(routes)))),
+});
+
+/** The router tries the paths in this order. */
+export const routes: readonly Route[] = [
+  ...keyRoutes,
+  transactionRoute,
+  ...rangeRoutes,
+  watchRoute,
+  changesRoute,
+  ...leaseRoutes,
+  ...lockRoutes,
+  ...clusterRoutes,
+  openApiRoute,
+];

@@ -1,0 +1,225 @@
+// Get, put and delete of one key, which is given in the path or as `?key=`.
+
+import { fromByteString, type ByteString } from '../../../base/bytes.js';
+import { formatKey } from '../../../client/call-errors.js';
+import { ConflictError } from '../../../client/errors.js';
+import { kvLimits } from '../../../kv/commands.js';
+import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '../../../kv/commands.js';
+import { conditionOf, entityTag, guardOf, headerOf, idempotencyKeyOf, tagsOf } from '../headers.js';
+import { markIfReplayed, writeOnce } from '../idempotency.js';
+import * as parameter from '../parameters.js';
+import { invalid, problem, problemReply } from '../problem.js';
+import { jsonReply, revisionHeader, type Reply } from '../reply.js';
+import { route, type Context, type Route } from '../route.js';
+import { writeResultSchema } from '../schemas.js';
+import { clientOptionsOf, writeErrors } from './writes.js';
+
+const getParameters = { key: parameter.key, ...parameter.readParameters };
+const putParameters = {
+  key: parameter.key,
+  lease: parameter.leaseId.optional().describe('Deletes the key when this lease ends.'),
+  ttlMs: parameter.ttlMs.optional().describe('Deletes the key after at least this time. Excludes lease.'),
+  ...parameter.callParameters,
+};
+
+const conditionFailed = { description: 'The condition does not hold. Nothing was changed.' };
+
+function routesAt(path: string, suffix: string, description: string): Route[] {
+  return [
+    route({
+      method: 'GET',
+      path,
+      operationId: `getKey${suffix}`,
+      summary: 'Read the value of a key',
+      description,
+      parameters: getParameters,
+      headers: ['If-Match', 'If-None-Match'],
+      responses: {
+        200: { description: 'The value.', mediaType: 'application/octet-stream' },
+        304: { description: 'The key has the revision in If-None-Match.' },
+        404: { description: 'The key does not exist.' },
+        410: { description: 'The revision was compacted.' },
+        412: conditionFailed,
+      },
+      handle: get,
+    }),
+    route({
+      method: 'PUT',
+      path,
+      operationId: `putKey${suffix}`,
+      summary: 'Write the body as the value of a key',
+      description,
+      parameters: putParameters,
+      headers: ['If-Match', 'If-None-Match', 'Kvorum-Guard', 'Idempotency-Key'],
+      body: { bytesMax: kvLimits.valueBytesMax },
+      responses: {
+        200: { description: 'The key was written.', schema: writeResultSchema },
+        404: { description: 'The lease does not exist.' },
+        412: conditionFailed,
+        ...writeErrors,
+      },
+      handle: put,
+    }),
+    route({
+      method: 'DELETE',
+      path,
+      operationId: `deleteKey${suffix}`,
+      summary: 'Delete a key',
+      description,
+      parameters: { key: parameter.key, ...parameter.callParameters },
+      headers: ['If-Match', 'Kvorum-Guard', 'Idempotency-Key'],
+      responses: {
+        200: { description: 'The key was deleted, or did not exist.', schema: writeResultSchema },
+        412: conditionFailed,
+        ...writeErrors,
+      },
+      handle: (context) => deleteKey(context, context.parameters.key, guardOf(context.request.headers)),
+    }),
+  ];
+}
+
+export const keyRoutes: readonly Route[] = [
+  ...routesAt('/v1/kv', '', 'This form carries every key. Use it in programs.'),
+  ...routesAt('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
+];
+
+async function get(context: Context<parameter.ParametersOf<typeof getParameters>>): Promise<Reply> {
+  const { backend, call, parameters, request } = context;
+  const { key, minRevision } = parameters;
+  const match = tagsOf('If-Match', headerOf(request.headers, 'if-match'));
+  const noneMatch = tagsOf('If-None-Match', headerOf(request.headers, 'if-none-match'));
+  const consistency = parameter.consistencyOf(parameters);
+  const query = { kind: 'get', key, consistency, revision: parameters.revision, minRevision } as const;
+  const { record, revision } = await backend.query(query, call);
+  if (record === undefined) {
+    const notFound = problem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
+    return problemReply(notFound, { [revisionHeader]: String(revision) });
+  }
+  const { modRevision } = record;
+  if (match !== undefined && match !== '*' && !match.includes(modRevision))
+    return conflictReply(key, revision, modRevision);
+  const headers = valueHeaders(record, revision);
+  if (noneMatch === '*' || noneMatch?.includes(modRevision) === true) return { status: 304, headers };
+  return { status: 200, headers, body: record.value };
+}
+
+/** A browser must never run or display a value as a page of the node's origin (hashicorp/consul#10023). */
+function valueHeaders(record: KeyRecord, revision: Revision): Record<string, string> {
+  const headers: Record<string, string> = {
+    'content-type': 'application/octet-stream',
+    'x-content-type-options': 'nosniff',
+    'content-security-policy': 'sandbox',
+    'cache-control': 'no-store',
+    etag: entityTag(record.modRevision),
+    [revisionHeader]: String(revision),
+    'kvorum-create-revision': String(record.createRevision),
+    'kvorum-version': String(record.version),
+  };
+  if (record.leaseId !== 0) headers['kvorum-lease'] = String(record.leaseId);
+  return headers;
+}
+
+function put(context: Context<parameter.ParametersOf<typeof putParameters>>): Promise<Reply> {
+  const { key, lease: leaseId, ttlMs } = context.parameters;
+  const { headers } = context.request;
+  if (leaseId !== undefined && ttlMs !== undefined)
+    throw invalid('lease and ttlMs exclude each other; give one of them');
+  const condition = conditionOf(headers);
+  let operation: PutOperation = { kind: 'put', key, value: context.bytes };
+  if (condition !== undefined) operation = { ...operation, condition };
+  if (leaseId !== undefined) operation = { ...operation, leaseId };
+  return write(context, operation, guardOf(headers), ttlMs);
+}
+
+export function deleteKey(context: Context, key: ByteString, guard: Guard | undefined): Promise<Reply> {
+  const condition = conditionOf(context.request.headers);
+  if (condition === undefined) return write(context, { kind: 'delete', key }, guard);
+  if (condition.revision === 0)
+    throw invalid('If-Match on a delete must be a revision of at least 1, not "0"');
+  return write(context, { kind: 'delete', key, condition }, guard);
+}
+
+type Operation = PutOperation | DeleteOperation;
+
+async function write(
+  context: Context,
+  operation: Operation,
+  guard: Guard | undefined,
+  ttlMs?: number,
+): Promise<Reply> {
+  const idempotencyKey = idempotencyKeyOf(context.request.headers);
+  if (idempotencyKey !== undefined)
+    return writeIdempotently(context, operation, guard, ttlMs, idempotencyKey);
+  if (operation.kind === 'put' && ttlMs !== undefined) return putWithTtl(context, operation, guard, ttlMs);
+  const command =
+    guard === undefined
+      ? ({ kind: 'write', operation } as const)
+      : ({ kind: 'write', operation, guard } as const);
+  const { code, revision, count, current } = await context.backend.execute(command, context.call);
+  if (code !== 'OK') return conflictReply(operation.key, revision, current?.modRevision);
+  return writtenReply(operation, revision, count);
+}
+
+/** The client shares one lease among the keys that expire at about the same time. */
+async function putWithTtl(
+  context: Context,
+  operation: PutOperation,
+  guard: Guard | undefined,
+  ttlMs: number,
+): Promise<Reply> {
+  const { backend, call } = context;
+  const { key, value, condition } = operation;
+  const options = { ...clientOptionsOf(call, guard), ttlMs, ifRevision: condition?.revision };
+  try {
+    const { revision } = await backend.withClient(call.principal, (client) =>
+      client.put(fromByteString(key), value, options),
+    );
+    return writtenReply(operation, revision, 0);
+  } catch (error) {
+    if (!(error instanceof ConflictError)) throw error;
+    return conflictReply(key, Number(error.details['revision']), error.current?.modRevision);
+  }
+}
+
+async function writeIdempotently(
+  context: Context,
+  operation: Operation,
+  guard: Guard | undefined,
+  ttlMs: number | undefined,
+  idempotencyKey: string,
+): Promise<Reply> {
+  const { kind, condition } = operation;
+  const key = fromByteString(operation.key);
+  const lease = kind === 'put' ? operation.leaseId : undefined;
+  const result = await writeOnce(context, {
+    idempotencyKey,
+    identity: [kind, operation.key, condition?.revision, lease, ttlMs],
+    transaction: {
+      compare: condition === undefined ? [] : [{ key, modRevision: condition.revision }],
+      success: [kind === 'put' ? { put: key, value: operation.value, lease, ttlMs } : { delete: key }],
+    },
+    guard,
+    ...(kind === 'delete' ? { deletedKey: key } : {}),
+  });
+  const { succeeded, revision, deleted = 0 } = result;
+  const reply = succeeded
+    ? writtenReply(operation, revision, deleted, true)
+    : conflictReply(operation.key, revision);
+  return markIfReplayed(reply, result);
+}
+
+function writtenReply({ kind }: Operation, revision: Revision, deleted: number, succeeded?: true): Reply {
+  if (kind === 'delete') return jsonReply({ deleted, revision, succeeded }, revision);
+  const reply = jsonReply({ revision, succeeded }, revision);
+  reply.headers['etag'] = entityTag(revision);
+  return reply;
+}
+
+/** `modRevision` is that of the key, if it exists and is known. */
+function conflictReply(key: ByteString, revision: Revision, modRevision?: Revision): Reply {
+  const found = modRevision === undefined ? '' : `, which is at revision ${modRevision}`;
+  const message = `the condition does not hold for the key "${formatKey(key)}"${found}; read it again`;
+  const headers = { [revisionHeader]: String(revision) };
+  const tag = modRevision === undefined ? {} : { etag: entityTag(modRevision) };
+  return problemReply(problem(412, 'CONFLICT', message), { ...headers, ...tag });
+}

@@ -1,0 +1,142 @@
+// The lease routes. The node renews no lease by itself: a lease lives only as long as its caller renews it.
+
+import { z } from 'zod';
+import { KvorumError } from '../../../base/errors.js';
+import type { Guard, KeepLeasesOperation, LeaseId, RevokeLeaseOperation } from '../../../kv/commands.js';
+import type { LeaseSummary } from '../../../wire/clients/responses.js';
+import type { Command } from '../../backend.js';
+import { guardOf } from '../headers.js';
+import { callParameters, integer, key, leaseId, ttlMs } from '../parameters.js';
+import { jsonReply, keyToJson, type Json } from '../reply.js';
+import { route, type Context, type Route } from '../route.js';
+import { count, keyFields, named, writeResultSchema } from '../schemas.js';
+import { clientOptionsOf } from './writes.js';
+
+const pageSize = 1_000;
+const bytesMax = 1_048_576;
+const notFound = { description: 'The lease has expired, was revoked or was never granted.' };
+const limit = integer(1, pageSize).optional().describe('The size of the page. Default 1,000.');
+const idParameters = { id: leaseId, ...callParameters };
+
+const reportFields = {
+  id: leaseId,
+  ttlMs: count,
+  remainingMs: count,
+  keys: count.describe('The number of keys that are attached to the lease.'),
+};
+const lease = named('Lease', z.object({ id: leaseId, ttlMs: count.optional() }));
+const leaseList = named(
+  'LeaseList',
+  z.object({ leases: z.array(named('LeaseReport', z.object(reportFields))), more: z.boolean() }),
+);
+const leaseDetails = named(
+  'LeaseDetails',
+  z.object({ ...reportFields, attached: z.array(named('Key', z.object(keyFields))), more: z.boolean() }),
+);
+
+function reportOf({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
+  return { id, ttlMs: ttl, remainingMs, keys };
+}
+
+function commandOf(
+  operation: KeepLeasesOperation | RevokeLeaseOperation,
+  guard: Guard | undefined,
+): Extract<Command, { kind: 'write' }> {
+  return guard === undefined ? { kind: 'write', operation } : { kind: 'write', operation, guard };
+}
+
+/** `undefined` if the lease cannot be read, which must not fail a renewal that was applied. */
+async function ttlOf({ backend, call }: Context, id: LeaseId): Promise<number | undefined> {
+  const page = await backend.query({ kind: 'leases', after: id - 1, limit: 1 }, call).catch(() => undefined);
+  return page?.leases.find((one) => one.leaseId === id)?.ttlMs;
+}
+
+export const leaseRoutes: readonly Route[] = [
+  route({
+    method: 'POST',
+    path: '/v1/leases',
+    operationId: 'grantLease',
+    summary: 'Grant a lease',
+    parameters: callParameters,
+    headers: ['Kvorum-Guard'],
+    body: { bytesMax, schema: named('GrantLease', z.strictObject({ ttlMs })) },
+    responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: lease } },
+    async handle({ backend, call, request, json }) {
+      const options = { ...clientOptionsOf(call, guardOf(request.headers)), ttlMs: json.ttlMs };
+      const id = await backend.withClient(call.principal, (client) => client.grantLease(options));
+      return jsonReply({ id, ttlMs: json.ttlMs });
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/leases',
+    operationId: 'listLeases',
+    summary: "List the caller's leases, by id",
+    parameters: {
+      after: integer(0).optional().describe('The last id of the previous page.'),
+      limit,
+      ...callParameters,
+    },
+    responses: { 200: { description: 'One page of leases.', schema: leaseList } },
+    async handle({ backend, call, parameters }) {
+      const query = {
+        kind: 'leases',
+        after: parameters.after ?? 0,
+        limit: parameters.limit ?? pageSize,
+      } as const;
+      const { leases, more } = await backend.query(query, call);
+      return jsonReply({ leases: leases.map(reportOf), more });
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/leases/{id}',
+    operationId: 'getLease',
+    summary: 'Read a lease and list its keys',
+    parameters: {
+      ...idParameters,
+      after: key.optional().describe('The last key of the previous page.'),
+      limit,
+    },
+    responses: { 200: { description: 'The lease.', schema: leaseDetails }, 404: notFound },
+    async handle({ backend, call, parameters }) {
+      const page = { after: parameters.after ?? '', limit: parameters.limit ?? pageSize };
+      const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, call);
+      const attached = found.keys.map((one) => keyToJson(one.key));
+      return jsonReply({ ...reportOf(found), attached, more: found.more });
+    },
+  }),
+  route({
+    method: 'DELETE',
+    path: '/v1/leases/{id}',
+    operationId: 'revokeLease',
+    summary: 'Revoke a lease and delete its keys',
+    parameters: idParameters,
+    headers: ['Kvorum-Guard'],
+    responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFound },
+    async handle({ backend, call, request, parameters }) {
+      const command = commandOf({ kind: 'revokeLease', leaseId: parameters.id }, guardOf(request.headers));
+      const { count: deleted, revision } = await backend.execute(command, call);
+      return jsonReply({ deleted, revision }, revision);
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/leases/{id}/keep',
+    operationId: 'keepLease',
+    summary: 'Restart the TTL of a lease',
+    parameters: idParameters,
+    headers: ['Kvorum-Guard'],
+    body: { bytesMax, schema: named('KeepLease', z.strictObject({})) },
+    responses: { 200: { description: 'The lease was renewed.', schema: lease }, 404: notFound },
+    async handle(context) {
+      const { backend, call, request, parameters } = context;
+      const { id } = parameters;
+      const command = commandOf({ kind: 'keepLeases', leaseIds: [id] }, guardOf(request.headers));
+      const { count: renewed, revision } = await backend.execute(command, call);
+      if (renewed > 0) return jsonReply({ id, ttlMs: await ttlOf(context, id) }, revision);
+      const message = `lease ${id} not found (expired, revoked, never granted, or owned by another user)`;
+      throw new KvorumError('LEASE_NOT_FOUND', message);
+    },
+  }),
+];

@@ -1,0 +1,184 @@
+// Fenced locks in the wait queue of the client library (client/recipes/wait-queue.ts), so HTTP callers and native
+// clients exclude each other. All state is in the store: a caller's position lasts as long as its lease, and it
+// can continue to wait on any node.
+
+import { z } from 'zod';
+import { KvorumError } from '../../../base/errors.js';
+import * as check from '../../../client/arguments.js';
+import { formatKey } from '../../../client/call-errors.js';
+import { nextKey } from '../../../client/key-order.js';
+import { conflicting } from '../../../client/recipes/modes.js';
+import { readWaitQueue, type WaitQueueState } from '../../../client/recipes/wait-queue.js';
+import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { callParameters, integer, key as keyParameter, leaseId, waitMsMax } from '../parameters.js';
+import { HttpError, invalid, problemOf } from '../problem.js';
+import { jsonReply, textOf, type Reply } from '../reply.js';
+import { route, type Context, type Route } from '../route.js';
+import { count, named, writeResultSchema } from '../schemas.js';
+import { awaitChange, changesAfter } from '../watch-queue.js';
+import { deleteKey } from './keys.js';
+
+const defaultWaitMs = 30_000;
+const mode = 'exclusive';
+/** How often a call without a wait tries again while other keys appear under the lock's name. */
+const attemptsMax = 8;
+
+const lockRequest = named(
+  'LockRequest',
+  z.strictObject({
+    name: z.string(),
+    lease: leaseId.describe('The holder. The lock is released when this lease ends.'),
+    waitMs: integer(0, waitMsMax)
+      .optional()
+      .describe('Default 30,000. With 0, the caller never joins a queue.'),
+  }),
+);
+
+type LockContext = Context<unknown, z.output<typeof lockRequest>>;
+
+export const lockRoutes: readonly Route[] = [
+  route({
+    method: 'POST',
+    path: '/v1/locks',
+    operationId: 'acquireLock',
+    summary: 'Acquire a lock, or wait for it',
+    description: 'Repeating the request with the same lease is safe, and keeps the position in the queue.',
+    parameters: callParameters,
+    body: { bytesMax: 1_048_576, schema: lockRequest },
+    responses: {
+      200: {
+        description: 'The lock is held.',
+        schema: named('Lock', z.object({ key: z.string(), token: count })),
+      },
+      202: {
+        description: 'The caller is queued. Repeat the request to wait on, or revoke the lease to leave.',
+        schema: named('QueuedLock', z.object({ key: z.string() })),
+      },
+      404: { description: 'The lease does not exist.' },
+      409: { description: 'waitMs is 0 and the lock is not free.' },
+    },
+    handle: acquire,
+  }),
+  route({
+    method: 'DELETE',
+    path: '/v1/locks',
+    operationId: 'releaseLock',
+    summary: 'Release a lock',
+    parameters: {
+      key: keyParameter.describe("The lock's key."),
+      token: integer(1).describe("The lock's token."),
+      ...callParameters,
+    },
+    headers: ['Idempotency-Key'],
+    responses: {
+      200: { description: 'The lock was released.', schema: writeResultSchema },
+      409: { description: 'The lock is not held under this token.' },
+    },
+    handle(context) {
+      const { key, token } = context.parameters;
+      if (textOf(key) === undefined) throw invalid(`key must be the key of a lock, not "${formatKey(key)}"`);
+      return deleteKey(context, key, { key, createRevision: token });
+    },
+  }),
+];
+
+async function acquire(context: LockContext): Promise<Reply> {
+  const { name, lease, waitMs = defaultWaitMs } = context.json;
+  const key = `${check.lockNameOf(name)}/${lease.toString(16)}`;
+  const untilMs = context.backend.env.clock.nowMs() + waitMs;
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const queue = await readQueue(context);
+    const { contenders } = queue;
+    // This throws if the name is that of a semaphore.
+    conflicting(name, mode, contenders);
+    if (contenders.some((contender) => contender.key === key)) return awaitLock(context, key, untilMs, queue);
+    const isFree = contenders.length === 0;
+    if (!isFree && waitMs === 0) break;
+    const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
+    const token = await enter(context, key, mustBeFirst ? queue.revision : undefined);
+    if (token === undefined) continue;
+    return mustBeFirst ? jsonReply({ key, token }, token) : awaitLock(context, key, untilMs, undefined);
+  }
+  throw new HttpError(
+    409,
+    'CONFLICT',
+    `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`,
+  );
+}
+
+function readQueue({ backend, call, json }: LockContext): Promise<WaitQueueState> {
+  const options = { timeoutMs: call.timeoutMs };
+  return backend.withClient(call.principal, (client) => readWaitQueue(client, `${json.name}/`, options));
+}
+
+/**
+ * Writes the caller's key and returns its token, unless the key exists. With `emptyAt`, a revision at which the
+ * queue was empty, it does so only if no key has appeared under the name since.
+ */
+async function enter(
+  context: LockContext,
+  key: string,
+  emptyAt: Revision | undefined,
+): Promise<Revision | undefined> {
+  const { backend, call, json } = context;
+  const isAlone =
+    emptyAt === undefined ? [] : [{ prefix: `${json.name}/`, createRevision: { '<': emptyAt + 1 } }];
+  const transaction = {
+    compare: [{ key, exists: false }, ...isAlone],
+    success: [{ put: key, value: mode, lease: json.lease }],
+  };
+  try {
+    const { succeeded, revision } = await backend.withClient(call.principal, (client) =>
+      client.txn(transaction, { timeoutMs: call.timeoutMs }),
+    );
+    return succeeded ? revision : undefined;
+  } catch (error) {
+    // There are more keys under the name than a transaction may compare. The next attempt queues instead.
+    if (KvorumError.is(error, 'TOO_LARGE') && emptyAt !== undefined && json.waitMs !== 0) return undefined;
+    throw error;
+  }
+}
+
+/** The caller holds the lock when one linearizable read shows its key and no earlier contender. */
+async function awaitLock(
+  context: LockContext,
+  key: string,
+  untilMs: number,
+  known: WaitQueueState | undefined,
+): Promise<Reply> {
+  try {
+    for (let queue = known ?? (await readQueue(context)); ; queue = await readQueue(context)) {
+      const at = queue.contenders.findIndex((contender) => contender.key === key);
+      const [own, blocker] = [queue.contenders[at], queue.contenders[at - 1]];
+      if (own === undefined) return await rejectLostKey(context, key);
+      if (own.entry.text() === 'shared')
+        throw new HttpError(
+          409,
+          'CONFLICT',
+          `the lease already has a shared lock at ${key}; use another lease`,
+        );
+      if (blocker === undefined) return jsonReply({ key, token: own.token }, queue.revision);
+      const watch = changesAfter([spanOfKey(key), spanOfKey(blocker.key)], queue.revision);
+      if (!(await awaitChange(context, { ...watch, only: 'deletes' }, untilMs)).isChanged) break;
+    }
+  } catch (error) {
+    // The caller is queued, so an error with the outcome `none` would be wrong. Its next request tries again.
+    if (!KvorumError.is(error) || !(problemOf(error).retryable || error.code === 'COMPACTED')) throw error;
+  }
+  // The token is withheld, because a guard checks only that the key exists, and a waiter's key does.
+  return jsonReply({ key }, undefined, 202);
+}
+
+function spanOfKey(key: string): KeySpan {
+  const start = check.keyOf(key);
+  return { start, end: nextKey(start) };
+}
+
+/** Throws `LEASE_NOT_FOUND` if the lease has ended, and otherwise `GUARD_FAILED`. */
+async function rejectLostKey({ backend, call, json }: LockContext, key: string): Promise<never> {
+  await backend.query({ kind: 'leaseKeys', leaseId: json.lease, after: '', limit: 1 }, call);
+  throw new KvorumError(
+    'GUARD_FAILED',
+    `the key ${JSON.stringify(key)} was deleted during the wait for the lock`,
+  );
+}

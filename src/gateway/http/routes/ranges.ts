@@ -1,0 +1,125 @@
+// The reads of several records: a page of a range, a count, and the history of a key.
+
+import { z } from 'zod';
+import { restAfter } from '../../../client/key-order.js';
+import { decodeCursor, encodeCursor } from '../cursor.js';
+import { consistencyOf, flag, integer, key, readParameters, spanOf, spanParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply, recordToJson } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { count, entrySchema, named } from '../schemas.js';
+
+const defaultLimit = 100;
+const compacted = { description: 'The revision was compacted.' };
+
+const rangePage = named(
+  'RangePage',
+  z.object({
+    revision: count,
+    entries: z.array(entrySchema),
+    next: z.string().nullable().describe('The cursor of the next page, or null after the last.'),
+  }),
+);
+
+const rangeRoute = route({
+  method: 'GET',
+  path: '/v1/range',
+  operationId: 'getRange',
+  summary: 'Read one page of a range of keys',
+  description: 'All pages show one revision. A page with large values has fewer entries than limit.',
+  parameters: {
+    ...spanParameters,
+    limit: integer(1, 1_000).optional().describe('The most entries in the page. Default 100.'),
+    reverse: flag('Returns the keys in descending order.'),
+    keysOnly: flag('Leaves out the values.'),
+    cursor: z.string().optional().describe('The next of the previous page. Repeat the other parameters.'),
+    ...readParameters,
+  },
+  responses: { 200: { description: 'The page.', schema: rangePage }, 410: compacted },
+  async handle({ backend, call, parameters }) {
+    const { limit = defaultLimit, reverse = false, keysOnly = false } = parameters;
+    const cursor = parameters.cursor === undefined ? undefined : decodeCursor(parameters.cursor);
+    const revision = cursor?.revision ?? parameters.revision;
+    if (revision !== (parameters.revision ?? revision))
+      throw invalid(`the cursor is of revision ${revision}, not ${parameters.revision}; leave out revision`);
+    const whole = spanOf(parameters);
+    const span = cursor === undefined ? whole : restAfter(whole, cursor.key, reverse);
+    if (span === undefined) return jsonReply({ revision, entries: [], next: null }, revision);
+    const consistency = consistencyOf(parameters);
+    // With weaker consistency, this node may be behind the one that served the previous page.
+    const isWeak = consistency !== undefined && consistency.kind !== 'linearizable';
+    const minRevision = Math.max(parameters.minRevision ?? 0, isWeak ? (cursor?.revision ?? 0) : 0);
+    const query = {
+      kind: 'range',
+      ...span,
+      limit,
+      reverse,
+      keysOnly,
+      consistency,
+      revision,
+      minRevision,
+    } as const;
+    const page = await backend.query(query, call);
+    const last = page.more ? page.records.at(-1) : undefined;
+    const next = last === undefined ? null : encodeCursor({ revision: page.revision, key: last.key });
+    const entries = page.records.map((record) => recordToJson(record, keysOnly));
+    return jsonReply({ revision: page.revision, entries, next }, page.revision);
+  },
+});
+
+const countRoute = route({
+  method: 'GET',
+  path: '/v1/count',
+  operationId: 'countKeys',
+  summary: 'Count the keys of a range',
+  parameters: { ...spanParameters, ...readParameters },
+  responses: {
+    200: { description: 'The count.', schema: named('Count', z.object({ count })) },
+    410: compacted,
+  },
+  async handle({ backend, call, parameters }) {
+    const { revision, minRevision } = parameters;
+    const point = { consistency: consistencyOf(parameters), revision, minRevision };
+    const counted = await backend.query({ kind: 'count', ...spanOf(parameters), ...point }, call);
+    return jsonReply({ count: counted.count }, counted.revision);
+  },
+});
+
+const change = named(
+  'Change',
+  z.object({ revision: count, deleted: z.boolean(), entry: entrySchema.nullable() }),
+);
+
+const history = named(
+  'History',
+  z.object({
+    changes: z.array(change),
+    more: z.boolean().describe('If true, continue with revision set to one below that of the last change.'),
+  }),
+);
+
+const historyRoute = route({
+  method: 'GET',
+  path: '/v1/history',
+  operationId: 'getHistory',
+  summary: 'List the changes of a key, newest first',
+  parameters: {
+    key,
+    limit: integer(1, 10_000).optional().describe('The most changes in the response. Default 100.'),
+    ...readParameters,
+  },
+  responses: { 200: { description: 'The changes.', schema: history }, 410: compacted },
+  async handle({ backend, call, parameters }) {
+    const { limit = defaultLimit, revision, minRevision } = parameters;
+    const point = { consistency: consistencyOf(parameters), revision, minRevision };
+    const page = await backend.query({ kind: 'history', key: parameters.key, limit, ...point }, call);
+    const changes = page.changes.map((record) => ({
+      revision: record.modRevision,
+      deleted: record.deleted,
+      entry: record.deleted ? null : recordToJson(record),
+    }));
+    return jsonReply({ changes, more: page.more }, page.revision);
+  },
+});
+
+export const rangeRoutes: readonly Route[] = [rangeRoute, countRoute, historyRoute];

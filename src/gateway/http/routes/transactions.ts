@@ -1,0 +1,87 @@
+// `POST /v1/txn`: compares, and one of two lists of steps, applied atomically.
+
+import { z } from 'zod';
+import { KvorumError } from '../../../base/errors.js';
+import { outcomeToJson } from '../../../client/json.js';
+import { transactionOf } from '../../../client/transactions/operations.js';
+import type { Transaction } from '../../../client/transactions/types.js';
+import { guardOf, idempotencyKeyOf } from '../headers.js';
+import { markIfReplayed, writeOnce } from '../idempotency.js';
+import { callParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply, type Reply } from '../reply.js';
+import { route, type Context } from '../route.js';
+import { count, entrySchema, named } from '../schemas.js';
+import { transactionDocument } from '../transaction-document.js';
+import { clientOptionsOf, writeErrors } from './writes.js';
+
+const stepResult: z.ZodType = named(
+  'StepResult',
+  z.object({
+    entry: entrySchema.nullable().optional(),
+    previous: entrySchema.nullable().optional(),
+    entries: z.array(entrySchema).optional(),
+    more: z.boolean().optional(),
+    deleted: count.optional(),
+    get transaction() {
+      return outcome.optional();
+    },
+  }),
+);
+
+const outcome = named(
+  'TransactionOutcome',
+  z.object({ succeeded: z.boolean(), results: z.array(stepResult) }),
+);
+
+const result = named(
+  'TransactionResult',
+  z.object({
+    revision: count,
+    succeeded: z.boolean().describe('Whether all compares held.'),
+    results: z
+      .array(stepResult)
+      .optional()
+      .describe(
+        'One for each step that ran. Absent for a repeated Idempotency-Key, or if they were compacted.',
+      ),
+  }),
+);
+
+export const transactionRoute = route({
+  method: 'POST',
+  path: '/v1/txn',
+  operationId: 'runTransaction',
+  summary: 'Run a transaction',
+  description: 'Runs the success steps if every compare holds, and the failure steps otherwise.',
+  parameters: callParameters,
+  headers: ['Kvorum-Guard', 'Idempotency-Key'],
+  body: { bytesMax: 4 * 1_048_576, schema: transactionDocument },
+  responses: { 200: { description: 'One of the branches ran.', schema: result }, ...writeErrors },
+  handle: run,
+});
+
+async function run(context: Context<unknown, Transaction>): Promise<Reply> {
+  const { backend, call, request, bytes, json: transaction } = context;
+  if (bytes.length === 0)
+    throw invalid('the body is empty; send a transaction with compare, success and failure');
+  const guard = guardOf(request.headers);
+  const idempotencyKey = idempotencyKeyOf(request.headers);
+  if (idempotencyKey !== undefined) {
+    // Validate it alone first, so that errors name the caller's steps and not those of the wrapper.
+    transactionOf(transaction);
+    const done = await writeOnce(context, { idempotencyKey, identity: ['txn'], transaction, guard });
+    const { revision, succeeded, results } = done;
+    const json = results === undefined ? { succeeded } : outcomeToJson({ succeeded, results });
+    return markIfReplayed(jsonReply({ revision, ...json }, revision), done);
+  }
+  try {
+    const options = clientOptionsOf(call, guard);
+    const done = await backend.withClient(call.principal, (client) => client.txn(transaction, options));
+    return jsonReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
+  } catch (error) {
+    if (!KvorumError.is(error, 'RESULT_GONE')) throw error;
+    const { revision, succeeded } = error.details;
+    return jsonReply({ revision, succeeded }, Number(revision));
+  }
+}

@@ -1,0 +1,100 @@
+// `GET /v1/watch`: a watch as a stream of server-sent events.
+
+import { z } from 'zod';
+import { KvorumError } from '../../../base/errors.js';
+import type { WatchEvent } from '../../backend.js';
+import { EventEncoder } from '../event-stream.js';
+import { lastEventIdOf } from '../headers.js';
+import { flag, integer, key, spanOf, spanParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { route } from '../route.js';
+import { count, eventSchema, named } from '../schemas.js';
+import { changesAfter, stalledError, WatchQueue } from '../watch-queue.js';
+
+/** How long a new watch waits for the node to confirm the current revision. */
+const startTimeoutMs = 10_000;
+
+named(
+  'WatchBatch',
+  z.object({
+    revision: count,
+    events: z.array(eventSchema),
+    more: z.boolean().describe('The next event continues this revision or resync.'),
+    reason: z.enum(['current', 'compacted']).optional().describe('Of a resync.'),
+    isFirst: z.boolean().optional().describe('This event starts a resync: discard the earlier state.'),
+  }),
+);
+
+export const watchRoute = route({
+  method: 'GET',
+  path: '/v1/watch',
+  operationId: 'watch',
+  summary: 'Stream the changes of a key or a range',
+  description:
+    'The events are changes and resync (a WatchBatch), progress (a revision) and error (a Problem, which ends the stream). To resume on any node, send the last id as Last-Event-ID.',
+  parameters: {
+    key: key.optional(),
+    ...spanParameters,
+    after: integer(0).optional().describe('Starts after this revision. Default: the current one.'),
+    current: flag('Starts with the current entries, as a resync. Excludes after.'),
+    keysOnly: flag('Leaves out the values.'),
+    previous: flag("Adds the key's previous entry to each change."),
+  },
+  headers: ['Last-Event-ID'],
+  responses: { 200: { description: 'Server-sent events.', mediaType: 'text/event-stream' } },
+  async handle(context) {
+    const { parameters, request, backend } = context;
+    const { current = false, keysOnly = false, previous = false } = parameters;
+    if (current && parameters.after !== undefined)
+      throw invalid('current and after exclude each other; give one of them');
+    const after = lastEventIdOf(request.headers) ?? parameters.after;
+    const from = after !== undefined ? 'place' : current ? 'current' : 'now';
+    const watch = changesAfter([spanOf(parameters)], after ?? 0);
+    const queue = new WatchQueue(context, { ...watch, from, keysOnly, previous, resync: true });
+    const first = await started(queue);
+    const headers = {
+      'content-type': 'text/event-stream',
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+      // Makes nginx pass each event on at once.
+      'x-accel-buffering': 'no',
+    };
+    return {
+      status: 200,
+      headers,
+      stream: stream(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
+    };
+  },
+});
+
+/** Waits for the first events, so that a watch that cannot start gets an error status, which proxies act on. */
+async function started(queue: WatchQueue): Promise<WatchEvent[]> {
+  for (;;) {
+    const events = await queue.next(startTimeoutMs);
+    if (events.some(({ kind }) => kind !== 'mark')) return [...events];
+    if (events.length === 0 || events.some((event) => event.kind === 'mark' && event.state === 'stalled')) {
+      queue.close();
+      throw stalledError();
+    }
+  }
+}
+
+async function* stream(
+  queue: WatchQueue,
+  first: WatchEvent[],
+  encoder: EventEncoder,
+): AsyncGenerator<string> {
+  let text = '';
+  try {
+    for (let events: readonly WatchEvent[] = first.splice(0); ; events = await queue.next()) {
+      for (const event of events) text += encoder.encode(event);
+      if (text !== '') yield text;
+      text = '';
+    }
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    yield text + encoder.error(error);
+  } finally {
+    queue.close();
+  }
+}

@@ -1,0 +1,68 @@
+// The named schemas of the OpenAPI document, and those of the responses that several routes share.
+
+import { z } from 'zod';
+
+export const components = z.registry<{ id: string }>();
+
+/** Makes the schema a component of the OpenAPI document. Generated clients name a type after it. */
+export function named<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
+  components.add(schema, { id });
+  return schema;
+}
+
+export function referenceTo(id: string): string {
+  return `#/components/schemas/${id}`;
+}
+
+export const count = z.int().min(0);
+
+export const keyFields = {
+  key: z.string().optional().describe('The key, if it is UTF-8.'),
+  keyBase64: z.string().optional().describe('The key, if it is not UTF-8.'),
+};
+
+const entryFields = {
+  ...keyFields,
+  value: z.string().nullable().optional().describe('The value, if it is UTF-8. Null for a delete.'),
+  valueBase64: z.string().optional().describe('The value, if it is not UTF-8.'),
+  createRevision: count,
+  modRevision: count,
+  version: count,
+  leaseId: count.describe('0 if the key has no lease.'),
+};
+
+export const entrySchema = named('Entry', z.object(entryFields));
+
+export const eventSchema = named(
+  'Event',
+  z.object({
+    kind: z.enum(['put', 'delete']),
+    revision: count,
+    ...entryFields,
+    previous: entrySchema.optional(),
+  }),
+);
+
+export const writeResultSchema = named(
+  'WriteResult',
+  z.object({
+    revision: count,
+    deleted: count.optional().describe('For a delete: the number of keys that it deleted.'),
+    succeeded: z.boolean().optional().describe('Present if the request has an Idempotency-Key.'),
+  }),
+);
+
+export const problemSchema = named(
+  'Problem',
+  z.object({
+    type: z.string(),
+    title: z.string(),
+    status: z.int(),
+    detail: z.string().describe('For people. Programs branch on code and outcome.'),
+    code: z.string(),
+    outcome: z
+      .enum(['none', 'unknown', 'applied'])
+      .describe('The effect of this request, not of earlier ones.'),
+    retryable: z.boolean().describe('Whether the same request may succeed later and is safe to send.'),
+  }),
+);

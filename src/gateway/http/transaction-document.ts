@@ -1,0 +1,161 @@
+// The JSON form of a transaction. It is the document of `kvorum txn`, where each key or value may also be given
+// as base64, in a field whose name ends in `Base64`. The schemas check names and types; the client library checks
+// which fields go together.
+
+import { z } from 'zod';
+import type { Transaction } from '../../client/transactions/types.js';
+import { describeIssue, WrittenNumber } from './json-body.js';
+import { integer, leaseId, ttlMs } from './parameters.js';
+import type { Json } from './reply.js';
+import { named, referenceTo } from './schemas.js';
+
+/** As on the command line, a number or a boolean in the place of text means the text that was written. */
+function asWritten(given: unknown): unknown {
+  if (given instanceof WrittenNumber) return given.text;
+  return typeof given === 'number' || typeof given === 'boolean' ? String(given) : given;
+}
+
+const text = z.preprocess(asWritten, z.string());
+
+/** Node's decoder skips invalid characters, so the result is encoded again and compared. */
+const base64 = z.string().transform((given, context) => {
+  const bytes = Buffer.from(given, 'base64');
+  if (bytes.toString('base64').startsWith(given) && given.length % 4 !== 1) return bytes;
+  context.addIssue({ code: 'custom', message: 'must be base64' });
+  return z.NEVER;
+});
+
+/** The fields `name` and `nameBase64`, for each name. */
+function bytesFields(descriptions: Readonly<Record<string, string>>): Record<string, z.ZodType> {
+  return Object.fromEntries(
+    Object.entries(descriptions).flatMap(([name, description]) => [
+      [name, text.optional().describe(description)],
+      [`${name}Base64`, base64.optional()],
+    ]),
+  );
+}
+
+/** Moves each field `nameBase64`, which is decoded by now, to `name`. */
+function mergeBase64(given: Json, context: z.RefinementCtx): Json {
+  const merged: Json = {};
+  for (const [field, value] of Object.entries(given)) {
+    const name = field.replace(/Base64$/, '');
+    if (name in merged) context.addIssue({ code: 'custom', message: `has both ${name} and ${name}Base64` });
+    merged[name] = value;
+  }
+  return merged;
+}
+
+/** A value, which means equality, or an object with one relation. */
+function wanted(value: z.ZodType, what: string): z.ZodType {
+  const related = z.partialRecord(z.enum(['=', '!=', '<', '>']), value);
+  return z.union([value, related], `must be ${what}, or an object such as { "!=": ... } with one`).optional();
+}
+
+/**
+ * An array of the component `id`. Validation stops at the first invalid item, because describing thousands of
+ * them would block the event loop.
+ */
+function listOf(id: string, item: () => z.ZodType): z.ZodType {
+  const items = z.array(z.unknown().meta({ $ref: referenceTo(id) }));
+  const parse = (given: unknown[], context: z.RefinementCtx): unknown[] => {
+    const found: unknown[] = [];
+    for (const [at, one] of given.entries()) {
+      const parsed = item().safeParse(one, { error: describeIssue });
+      const [issue] = parsed.error?.issues ?? [];
+      if (issue !== undefined) {
+        context.addIssue({ code: 'custom', message: issue.message, path: [at, ...issue.path] });
+        break;
+      }
+      found.push(parsed.data);
+    }
+    return found;
+  };
+  return items.transform(parse).optional();
+}
+
+const spanFields = bytesFields({
+  prefix: 'The keys that start with this.',
+  start: 'The first key, inclusive.',
+  end: 'The end of the range, exclusive.',
+});
+
+const wantedNumber = wanted(integer(0), 'an integer of at least 0');
+
+const compare = named(
+  'Compare',
+  z
+    .strictObject({
+      ...bytesFields({ key: 'The key to compare. Give a key or a range.' }),
+      ...spanFields,
+      exists: z.boolean().optional(),
+      value: wanted(text, 'text'),
+      valueBase64: wanted(base64, 'base64'),
+      version: wantedNumber,
+      createRevision: wantedNumber,
+      modRevision: wantedNumber,
+      leaseId: wantedNumber,
+    })
+    .transform(mergeBase64),
+);
+
+const span = named('Span', z.strictObject(spanFields).transform(mergeBase64));
+
+const rangeStep = named(
+  'RangeStep',
+  z
+    .strictObject({
+      ...spanFields,
+      limit: integer(1).optional(),
+      reverse: z.boolean().optional(),
+      keysOnly: z.boolean().optional(),
+    })
+    .transform(mergeBase64),
+);
+
+/** Integers have up to 18 digits. Anything else is left for the client library to reject. */
+function exactInteger(given: unknown): unknown {
+  const written = asWritten(given);
+  return typeof written === 'string' && /^-?\d{1,20}$/.test(written) ? BigInt(written) : written;
+}
+
+function withOperand(step: Json): Json {
+  return 'min' in step || 'max' in step ? { ...step, value: exactInteger(step['value']) } : step;
+}
+
+const step: z.ZodType = named(
+  'Step',
+  z
+    .strictObject({
+      ...bytesFields({
+        put: 'Writes value to this key.',
+        get: 'Reads this key.',
+        increment: 'Adds by to the integer at this key.',
+        min: 'Keeps the smaller of value and the integer at this key.',
+        max: 'Keeps the larger of value and the integer at this key.',
+        append: 'Appends value to this key.',
+        putStamped: 'Writes value to a new sequential key with this prefix.',
+        value: 'For min and max: a decimal integer.',
+      }),
+      delete: z.union([text, span], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
+      deleteBase64: base64.optional(),
+      range: rangeStep.optional(),
+      get transaction() {
+        return transactionDocument.optional();
+      },
+      by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
+      previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
+      lease: leaseId.optional(),
+      ttlMs: ttlMs.optional(),
+    })
+    .transform((given, context) => withOperand(mergeBase64(given, context))),
+);
+
+export const transactionDocument = named(
+  'Transaction',
+  z.strictObject({
+    compare: listOf('Compare', () => compare),
+    success: listOf('Step', () => step),
+    failure: listOf('Step', () => step),
+  }),
+) as z.ZodType<Transaction>;
