@@ -4,6 +4,17 @@ export type { HandlerContext } from './common/context.js';
 export { Fatal, type ErrorRecord } from './common/errors.js';
 export type { Running } from './common/running.js';
 export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
+export { migrate } from './migrate/migrate.js';
+export type { MigrateOptions, MigrateResult, Migration, MigrationContext } from './migrate/types.js';
+export { service } from './service/service.js';
+export type {
+  Discovery,
+  Instance,
+  InstanceDescription,
+  RegisterOptions,
+  Service,
+  ServiceRegistration,
+} from './service/types.js';
 export type {
   ConfirmContext,
   Handle,

@@ -5,13 +5,14 @@ import { errorCodes } from '../../src/base/errors.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as client from '../../src/client/index.js';
+import * as kit from '../../src/kit/index.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import * as server from '../../src/server/index.js';
 import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';
 
-const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing };
+const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing, 'kvorum/kit': kit };
 
 export async function runtimeSurface(): Promise<string[]> {
   return [

@@ -7,6 +7,7 @@ const entryPoints = {
   kvorum: 'src/client/index.ts',
   'kvorum/server': 'src/server/index.ts',
   'kvorum/testing': 'src/sim/index.ts',
+  'kvorum/kit': 'src/kit/index.ts',
 };
 
 /** `root`: a checkout of the project. */

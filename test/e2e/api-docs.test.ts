@@ -1,4 +1,4 @@
-// Checks the doc comments that users see in their editor: every export of the three entry points has one,
+// Checks the doc comments that users see in their editor: every export of the entry points has one,
 // every function and client method has an `@example`, and all examples compile.
 
 import { join, relative } from 'node:path';
@@ -10,6 +10,7 @@ const entryPoints = {
   kvorum: join(root, 'src/client/index.ts'),
   'kvorum/server': join(root, 'src/server/index.ts'),
   'kvorum/testing': join(root, 'src/sim/index.ts'),
+  'kvorum/kit': join(root, 'src/kit/index.ts'),
 };
 
 /** The interfaces whose methods all need an example. */

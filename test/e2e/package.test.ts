@@ -135,7 +135,7 @@ describe('the packed file', () => {
     const result = await checkPackage(createPackageFromTarballData(tarball));
     if (!result.types) throw new Error('the package has no types');
     const analyzed = Object.keys(result.entrypoints);
-    expect(analyzed).toEqual(expect.arrayContaining(['.', './server', './testing']));
+    expect(analyzed).toEqual(expect.arrayContaining(['.', './server', './testing', './kit']));
     // TypeScript does not let CommonJS require a module under `"module": "Node16"`, though Node does.
     const problems = result.problems.filter(
       (problem) => !('resolutionKind' in problem && problem.resolutionKind === 'node16-cjs'),
@@ -164,6 +164,7 @@ describe('an installed package', () => {
 
   test('loads no server-only dependency for a client', () => {
     expect(packagesLoadedBy('.')).toEqual(['msgpackr', 'ws']);
+    expect(packagesLoadedBy('./kit')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual(['level', 'msgpackr', 'pino', 'prom-client', 'ws', 'zod']);
   });

@@ -98,6 +98,7 @@ export class Attempt implements TransactionScope {
   private readonly spansRead: KeySpan[] = [];
   private readonly buffer = new WriteBuffer();
   private isDetached = false;
+  private readonly conditions: Promise<unknown>[] = [];
   private state: State = 'running';
   private pendingReads = 0;
   private isExpired = false;
@@ -122,6 +123,11 @@ export class Attempt implements TransactionScope {
         bytes: buffer.bytes,
         expectations: buffer.expectations.length,
       }),
+      hasWritten: (key) => buffer.writes.has(check.keyOf(key)),
+      waitFor: (condition) => {
+        condition.catch(() => undefined);
+        this.conditions.push(condition);
+      },
       detach: () => this.detach(),
     };
   }
@@ -156,6 +162,7 @@ export class Attempt implements TransactionScope {
     // Wait one tick to detect unawaited work: a read may have just finished, and a write that depends on it
     // may follow a few promise callbacks later.
     await nextTick(this.call.engine);
+    if (this.conditions.length > 0) await this.call.patience.race(Promise.all(this.conditions));
     if (this.isUnawaited) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
     return this.isCompacted ? undefined : { result };

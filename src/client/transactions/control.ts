@@ -27,6 +27,10 @@ export interface ScopeControl {
   /** Returns a function that drops all later writes and expectations. Later reads are still compared. */
   savepoint(): () => void;
   size(): ScopeSize;
+  /** Whether a write of the key is buffered. */
+  hasWritten(key: string): boolean;
+  /** Delays the end of the attempt until `condition` resolves. If it rejects, the attempt fails with its error. */
+  waitFor(condition: Promise<unknown>): void;
   /** Makes `transact` commit nothing. Call the result only after `transact` has resolved. */
   detach(): DetachedCommit;
 }

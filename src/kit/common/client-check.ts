@@ -1,0 +1,9 @@
+// Validates the client that every entry function of the kit takes first.
+
+import type { Kvorum } from '../../client/api.js';
+import { describeArgument, invalid } from '../../client/arguments.js';
+
+export function checkClient(kv: Kvorum, call: string): Kvorum {
+  if (typeof (kv as Partial<Kvorum> | null | undefined)?.clock?.nowMs === 'function') return kv;
+  throw invalid(`${call} takes a client from await connect() first, not ${describeArgument(kv)}`);
+}

@@ -1,0 +1,51 @@
+// A transaction scope that forwards every call to another one, which may differ from call to call.
+
+import type { Entry } from '../../client/entry.js';
+import type { BytesLike } from '../../client/options.js';
+import { controlOf, scopeControl, type ScopeControl } from '../../client/transactions/control.js';
+import type {
+  CompareOptions,
+  LeasedStep,
+  RangeStep,
+  TransactionScope,
+} from '../../client/transactions/types.js';
+
+export class ForwardingScope implements TransactionScope {
+  readonly #target: () => TransactionScope;
+
+  constructor(target: () => TransactionScope) {
+    this.#target = target;
+  }
+
+  get [scopeControl](): ScopeControl {
+    return controlOf(this.#target());
+  }
+
+  get(key: BytesLike): Promise<Entry | undefined> {
+    return this.#target().get(key);
+  }
+
+  range(selection?: RangeStep['range']): Promise<Entry[]> {
+    return this.#target().range(selection);
+  }
+
+  put(key: BytesLike, value: BytesLike, options?: LeasedStep): void {
+    this.#target().put(key, value, options);
+  }
+
+  delete(key: BytesLike): void {
+    this.#target().delete(key);
+  }
+
+  putStamped(prefix: BytesLike, value: BytesLike, options?: LeasedStep): void {
+    this.#target().putStamped(prefix, value, options);
+  }
+
+  increment(key: BytesLike, by?: number | bigint): void {
+    this.#target().increment(key, by);
+  }
+
+  expect(compare: CompareOptions): void {
+    this.#target().expect(compare);
+  }
+}

@@ -1,0 +1,29 @@
+// Reads ranges in pages that each have their own revision, so that a slow reader is not affected by compaction.
+// This file has no Node imports.
+
+import type { Kvorum } from '../../client/api.js';
+import type { Entry } from '../../client/entry.js';
+import type { RangeOptions } from '../../client/options.js';
+
+const pageEntriesMax = 256;
+const pageBytesMax = 4 * 1_024 * 1_024;
+
+/** Yields the entries of a range page by page. `limit` is the size of a page. */
+export async function* pagesOf(
+  kv: Pick<Kvorum, 'range'>,
+  range: RangeOptions,
+): AsyncGenerator<Entry[], void> {
+  const { limit = pageEntriesMax } = range;
+  for (let { after } = range; ;) {
+    const page: Entry[] = [];
+    let bytes = 0;
+    for await (const entry of kv.range({ ...range, after, limit })) {
+      page.push(entry);
+      bytes += entry.value.length;
+      if (bytes >= pageBytesMax) break;
+    }
+    if (page.length > 0) yield page;
+    if (page.length < limit && bytes < pageBytesMax) return;
+    after = page.at(-1)?.key;
+  }
+}

@@ -1,0 +1,35 @@
+// Stamps: the 20 hexadecimal digits that `putStamped` appends to a key. The first 16 are the revision of the
+// commit. This file has no Node imports.
+
+import { KvorumError } from '../../base/errors.js';
+
+export const stampLength = 20;
+const revisionDigits = 16;
+
+export function isStamp(value: unknown): value is string {
+  return typeof value === 'string' && /^[0-9a-f]{20}$/.test(value);
+}
+
+export function stampOf(key: string): string {
+  return key.slice(-stampLength);
+}
+
+export function revisionOf(stamp: string): number {
+  return Number.parseInt(stamp.slice(0, revisionDigits), 16);
+}
+
+/** A stamp that sorts after all those of `revision`, and before those of later revisions. */
+export function stampAfter(revision: number): string {
+  return revision.toString(16).padStart(revisionDigits, '0').padEnd(stampLength, 'f');
+}
+
+/**
+ * Throws FUTURE_REVISION if the store has not reached a stamp's revision. New keys would then sort before the
+ * stamp, where a reader that has passed it never sees them. `what` names the owner of the stamp.
+ */
+export function checkNotAhead(what: string, stamp: string, storeRevision: number): void {
+  const revision = isStamp(stamp) ? revisionOf(stamp) : 0;
+  if (revision <= storeRevision) return;
+  const message = `${what} has a position from revision ${revision}, but the store is only at ${storeRevision}; its keys were copied from another cluster, so run: kvorum raise-revision ${revision}`;
+  throw new KvorumError('FUTURE_REVISION', message, { details: { revision, storeRevision } });
+}

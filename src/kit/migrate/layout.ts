@@ -1,0 +1,91 @@
+// The keys and records of migrations, and their status as tools read it. This file has no Node imports.
+
+import type { Kvorum } from '../../client/api.js';
+import type { CallOptions } from '../../client/options.js';
+import type { ErrorRecord } from '../common/errors.js';
+import { parseRecord } from '../common/json-record.js';
+
+export class MigrationKeys {
+  readonly prefix: string;
+  /** Followed by the index in the list: an `AppliedMigration`. */
+  readonly applied: string;
+  /** The `Progress` of the next migration. */
+  readonly progress: string;
+  /** The `MigrationFailure` of the next migration. */
+  readonly failure: string;
+  readonly lock: string;
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.applied = `${prefix}applied/`;
+    this.progress = `${prefix}progress`;
+    this.failure = `${prefix}failure`;
+    this.lock = `${prefix}lock`;
+  }
+
+  appliedAt(index: number): string {
+    return this.applied + index.toString(16).padStart(8, '0');
+  }
+}
+
+export interface AppliedMigration {
+  readonly id: string;
+  readonly checksum?: string | undefined;
+  readonly timeMs: number;
+}
+
+/** What the `each` calls of an unfinished migration have committed. */
+export interface Progress {
+  readonly id: string;
+  /** The number of finished calls. */
+  readonly calls: number;
+  /** The last key that the next call has done, in hexadecimal. */
+  readonly after?: string | undefined;
+  /** The entries that all calls have done. */
+  readonly entries: number;
+}
+
+export interface MigrationFailure {
+  readonly id: string;
+  readonly error: ErrorRecord;
+  readonly timeMs: number;
+}
+
+export interface MigrationStatus {
+  readonly applied: readonly AppliedMigration[];
+  readonly progress: Progress | undefined;
+  readonly failure: MigrationFailure | undefined;
+  /** Whether some process holds the lock. */
+  readonly isRunning: boolean;
+}
+
+export function parseProgress(entry: Parameters<typeof parseRecord>[0]): Progress {
+  return parseRecord(entry, 'the progress of a migration', {
+    id: 'string',
+    calls: 'number',
+    entries: 'number',
+  });
+}
+
+/** Reads the status at one revision. */
+export async function migrationStatus(
+  kv: Kvorum,
+  prefix: string,
+  call: CallOptions = {},
+): Promise<MigrationStatus> {
+  const keys = new MigrationKeys(prefix);
+  const { entry: progress, revision } = await kv.getWithRevision(keys.progress, call);
+  if (revision === 0) return { applied: [], progress: undefined, failure: undefined, isRunning: false };
+  const [applied, failure, contenders] = await Promise.all([
+    kv.range({ prefix: keys.applied, revision, ...call }).all(),
+    kv.get(keys.failure, { revision, ...call }),
+    kv.count({ prefix: `${keys.lock}/`, revision, ...call }),
+  ]);
+  const dated = { id: 'string', timeMs: 'number' } as const;
+  return {
+    applied: applied.map((entry) => parseRecord(entry, 'an applied migration', dated)),
+    progress: progress && parseProgress(progress),
+    failure: failure && parseRecord(failure, 'the error of a migration', { ...dated, error: 'object' }),
+    isRunning: contenders > 0,
+  };
+}

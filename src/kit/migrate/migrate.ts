@@ -1,0 +1,147 @@
+// `migrate`: takes the lock, compares the list with what is applied, and applies the rest in order. After a lost
+// lock or a commit with an unknown outcome, it starts over by reading what is applied.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import { describeArgument, flagOf, invalid, isArray, signalOf } from '../../client/arguments.js';
+import type { Lock } from '../../client/recipes/types.js';
+import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
+import { checkClient } from '../common/client-check.js';
+import { errorRecordOf } from '../common/errors.js';
+import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationStatus } from './layout.js';
+import { MigrationRun } from './run.js';
+import type { MigrateOptions, MigrateResult, Migration } from './types.js';
+
+/** How often one call starts over before it gives up. */
+const restartsMax = 16;
+
+/**
+ * Applies the migrations that are not yet recorded below `prefix`, in order and each exactly once. Every process may
+ * call it when it starts: one does the work while the others wait.
+ *
+ * Fails with the exception from an `up`, after which that migration is not recorded and later ones have not run;
+ * with CONFLICT if the list differs from what is applied, as far as both go; with ABORTED; and as `transact` does.
+ *
+ * @example
+ * ```ts
+ * import { migrate } from 'kvorum/kit';
+ *
+ * await migrate(kv, 'migrations/', [
+ *   { id: 'default-currency', up: ({ tx }) => tx.put('settings/currency', 'EUR') },
+ *   {
+ *     id: 'index-users',
+ *     up: ({ each }) => each({ prefix: 'users/' }, (user, { tx }) => tx.put(`names/${user.text()}`, user.key)),
+ *   },
+ * ]);
+ * ```
+ */
+export async function migrate(
+  kv: Kvorum,
+  prefix: string,
+  migrations: readonly Migration[],
+  options: MigrateOptions = {},
+): Promise<MigrateResult> {
+  checkClient(kv, 'migrate');
+  const keys = new MigrationKeys(checkPrefix(prefix));
+  const list = checkMigrations(migrations);
+  const { dryRun, ttlMs, signal } = checkOptions(options, 'migrate', ['dryRun', 'ttlMs', 'signal']);
+  signalOf(signal);
+  if (flagOf(dryRun, 'dryRun')) {
+    const done = countApplied(await migrationStatus(kv, prefix, { signal }), list);
+    return { applied: [], pending: list.slice(done).map(({ id }) => id) };
+  }
+  const applied = new Set<string>();
+  for (let restarts = 0; ; restarts++) {
+    const lock = await kv.lock(keys.lock, { ttlMs, signal });
+    try {
+      await applyPending({ kv, keys, lock, signal }, list, applied);
+      return { applied: list.map(({ id }) => id).filter((id) => applied.has(id)), pending: [] };
+    } catch (error) {
+      if (!isInterruption(error, lock) || signal?.aborted === true || restarts === restartsMax) throw error;
+    } finally {
+      await lock[Symbol.asyncDispose]();
+    }
+  }
+}
+
+interface Holder {
+  readonly kv: Kvorum;
+  readonly keys: MigrationKeys;
+  readonly lock: Lock;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Adds to `applied` the migrations whose commit has succeeded, or may have. */
+async function applyPending(holder: Holder, list: readonly Migration[], applied: Set<string>): Promise<void> {
+  const { kv, keys, lock } = holder;
+  const stop = new AbortController();
+  const sources = holder.signal === undefined ? [lock.signal] : [lock.signal, holder.signal];
+  const onAbort = (): void => stop.abort(sources.find(({ aborted }) => aborted)?.reason);
+  for (const source of sources) source.addEventListener('abort', onAbort);
+  if (sources.some(({ aborted }) => aborted)) onAbort();
+  try {
+    const done = countApplied(await migrationStatus(kv, keys.prefix, { signal: stop.signal }), list);
+    for (const [index, migration] of list.entries()) {
+      if (index < done) continue;
+      const run = new MigrationRun(kv, keys, migration, lock, stop.signal);
+      try {
+        await run.apply(index);
+        applied.add(migration.id);
+      } catch (error) {
+        if (run.isCommitting && KvorumError.is(error) && error.outcome !== 'none') applied.add(migration.id);
+        if (!isInterruption(error, lock) && !stop.signal.aborted)
+          await recordFailure(holder, migration.id, error);
+        throw error;
+      }
+    }
+  } finally {
+    for (const source of sources) source.removeEventListener('abort', onAbort);
+  }
+}
+
+function isInterruption(error: unknown, lock: Lock): boolean {
+  return !lock.isHeld || (KvorumError.is(error) && error.outcome !== 'none');
+}
+
+/** The record is only for operators, so the caller gets the migration's error even if this write fails. */
+async function recordFailure({ kv, keys, lock }: Holder, id: string, error: unknown): Promise<void> {
+  const failure: MigrationFailure = {
+    id,
+    error: errorRecordOf(error),
+    timeMs: Math.floor(kv.clock.wallMs()),
+  };
+  await kv.put(keys.failure, JSON.stringify(failure), { guard: lock }).catch(() => undefined);
+}
+
+/** Returns how many migrations are applied. Throws CONFLICT if the list disagrees with them. */
+function countApplied({ applied, progress }: MigrationStatus, list: readonly Migration[]): number {
+  const recorded: readonly Pick<Migration, 'id' | 'checksum'>[] =
+    progress === undefined ? applied : [...applied, progress];
+  for (const [index, { id, checksum }] of recorded.entries()) {
+    const listed = list[index];
+    if (listed === undefined) break;
+    const state = index < applied.length ? 'applied' : 'partly applied';
+    if (listed.id !== id) {
+      const message = `migration ${index + 1} is ${listed.id} in the list, but ${id} is ${state} in that place; keep the order, and add new migrations at the end`;
+      throw new KvorumError('CONFLICT', message, { details: { index, id, listed: listed.id } });
+    }
+    if (checksum !== undefined && listed.checksum !== undefined && checksum !== listed.checksum) {
+      const message = `the migration ${id} has the checksum ${listed.checksum}, but was applied with ${checksum}; revert it, and add the change as a new migration`;
+      throw new KvorumError('CONFLICT', message, { details: { index, id, checksum } });
+    }
+  }
+  return applied.length;
+}
+
+function checkMigrations(given: readonly Migration[]): Migration[] {
+  if (!isArray(given)) throw invalid(`migrate takes an array of migrations, not ${describeArgument(given)}`);
+  const ids = new Set<string>();
+  return Array.from(given as readonly Migration[], (migration, index) => {
+    const { id, up, checksum } = checkOptions(migration, `migration ${index + 1}`, ['id', 'up', 'checksum']);
+    if (ids.has(checkName(id, `the id of migration ${index + 1}`)))
+      throw invalid(`two migrations have the id ${id}`);
+    ids.add(id);
+    if (checksum !== undefined) checkName(checksum, `the checksum of ${id}`);
+    return { id, checksum, up: checkFunction(up, `up of ${id}`).bind(migration) };
+  });
+}

@@ -1,0 +1,132 @@
+// A live view of a service's instances. A restore removes all leased keys at once although their processes still
+// run, so an instance that is missing from a resync stays for one more TTL, in which it can register again.
+
+import type { Kvorum } from '../../client/api.js';
+import type { Entry } from '../../client/entry.js';
+import type { Watch, WatchBatch, WatchStatus } from '../../client/watch/types.js';
+import { kitLimits } from '../common/limits.js';
+import { parseInstance } from './layout.js';
+import type { Discovery, Instance } from './types.js';
+
+export class OpenDiscovery<Meta> implements Discovery<Meta> {
+  readonly #kv: Kvorum;
+  readonly #prefix: string;
+  readonly #watch: Watch;
+  /** By key. */
+  readonly #known = new Map<string, Instance<Meta>>();
+  /** For each key that a resync has not confirmed, cancels its removal. */
+  readonly #removals = new Map<string, () => void>();
+  #instances: readonly Instance<Meta>[] = [];
+  #next: number;
+  #end: { readonly error: unknown } | undefined;
+  /** The readers of `changes` that are waiting. */
+  readonly #waiters = new Set<() => void>();
+
+  /** `entries` are the keys below the prefix at `revision`. */
+  constructor(kv: Kvorum, prefix: string, entries: readonly Entry[], revision: number) {
+    this.#kv = kv;
+    this.#prefix = prefix;
+    // Otherwise all new clients would call the same instance first.
+    this.#next = Math.floor(kv.clock.random() * 2 ** 30);
+    for (const entry of entries) this.#set(entry.keyText, entry);
+    this.#publish();
+    this.#watch = kv.watch({ prefix, startRevision: revision + 1 });
+    void this.#follow();
+  }
+
+  get instances(): readonly Instance<Meta>[] {
+    return this.#instances;
+  }
+
+  get size(): number {
+    return this.#instances.length;
+  }
+
+  get status(): WatchStatus {
+    return this.#watch.status;
+  }
+
+  [Symbol.iterator](): Iterator<Instance<Meta>> {
+    return this.#instances[Symbol.iterator]();
+  }
+
+  pick(): Instance<Meta> | undefined {
+    return this.#instances[this.#next++ % Math.max(1, this.size)];
+  }
+
+  async *changes(): AsyncGenerator<readonly Instance<Meta>[], void> {
+    for (let seen: readonly Instance<Meta>[] | undefined; this.#end === undefined;) {
+      if (seen === this.#instances) await new Promise<void>((resolve) => this.#waiters.add(resolve));
+      else yield (seen = this.#instances);
+    }
+    if (this.#end.error !== undefined) throw this.#end.error as Error;
+  }
+
+  close(): void {
+    this.#watch.close();
+    this.#finish(undefined);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+    return Promise.resolve();
+  }
+
+  async #follow(): Promise<void> {
+    try {
+      for await (const batch of this.#watch) if (this.#end === undefined) this.#apply(batch);
+      this.#finish(undefined);
+    } catch (error) {
+      this.#finish(error);
+    }
+  }
+
+  #apply({ kind, isFirst, events, more }: WatchBatch): void {
+    if (kind === 'resync' && isFirst) {
+      for (const [key, { ttlMs }] of this.#known) if (!this.#removals.has(key)) this.#removeLater(key, ttlMs);
+    }
+    for (const { keyText, entry } of events) this.#set(keyText, entry);
+    if (!more) this.#publish();
+  }
+
+  #removeLater(key: string, ttlMs: number): void {
+    const cancel = this.#kv.clock.setTimer(Math.max(0, Math.min(ttlMs, kitLimits.delayMsMax)), (isClosed) => {
+      if (isClosed) return;
+      this.#set(key, undefined);
+      this.#publish();
+    });
+    this.#removals.set(key, cancel);
+  }
+
+  #set(key: string, entry: Entry | undefined): void {
+    this.#removals.get(key)?.();
+    this.#removals.delete(key);
+    const found = entry && parseInstance(entry);
+    if (found?.service !== this.#prefix) {
+      this.#known.delete(key);
+      return;
+    }
+    const { id, address, meta, ttlMs } = found;
+    const instance = { id, address, meta: meta as Meta, ttlMs };
+    if (JSON.stringify(instance) !== JSON.stringify(this.#known.get(key))) this.#known.set(key, instance);
+  }
+
+  #publish(): void {
+    const instances = [...this.#known.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
+    this.#instances = Object.freeze(instances);
+    this.#wake();
+  }
+
+  #finish(error: unknown): void {
+    this.#end ??= { error };
+    for (const cancel of this.#removals.values()) cancel();
+    this.#removals.clear();
+    this.#wake();
+  }
+
+  #wake(): void {
+    for (const wake of this.#waiters) wake();
+    this.#waiters.clear();
+  }
+}

@@ -1,0 +1,94 @@
+// Keeps one process's key under a lease, and withdraws it while the health check fails.
+
+import type { Kvorum } from '../../client/api.js';
+import type { Registration } from '../../client/leases/types.js';
+import type { CallOptions } from '../../client/options.js';
+import { pause } from '../common/backoff.js';
+import type { RegisterOptions, ServiceRegistration } from './types.js';
+
+const checkIntervalMsMax = 5_000;
+
+export interface Announcement {
+  readonly id: string;
+  readonly key: string;
+  readonly value: string;
+  readonly ttlMs: number;
+  readonly healthy: RegisterOptions['healthy'];
+}
+
+export class OpenRegistration implements ServiceRegistration {
+  readonly id: string;
+  readonly #kv: Kvorum;
+  readonly #announcement: Announcement;
+  readonly #intervalMs: number;
+  readonly #stop = new AbortController();
+  #kept: Registration | undefined;
+  #isHealthy = true;
+
+  constructor(kv: Kvorum, announcement: Announcement) {
+    this.id = announcement.id;
+    this.#kv = kv;
+    this.#announcement = announcement;
+    this.#intervalMs = Math.min(announcement.ttlMs / 3, checkIntervalMsMax);
+  }
+
+  get isHealthy(): boolean {
+    return this.#isHealthy;
+  }
+
+  async start(call: CallOptions): Promise<void> {
+    const { key, value, ttlMs, healthy } = this.#announcement;
+    this.#isHealthy = await this.#check();
+    this.#kept = await this.#kv.keepAlive(
+      (lease) => (this.#isHealthy ? this.#kv.put(key, value, { lease }) : undefined),
+      { ttlMs, ...call },
+    );
+    if (healthy !== undefined) void this.#keepChecking();
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    await this.#kept?.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #keepChecking(): Promise<void> {
+    while (await pause(this.#kv.clock, this.#intervalMs, this.#stop.signal)) {
+      this.#isHealthy = await this.#check();
+      // A failed write is repeated after the next check.
+      await this.#reconcile().catch(() => undefined);
+    }
+  }
+
+  /** Reads the key every time, because a write with an unknown outcome may take effect late. */
+  async #reconcile(): Promise<void> {
+    const { key, value, ttlMs } = this.#announcement;
+    const call = { signal: this.#stop.signal, timeoutMs: Math.min(ttlMs, 10_000) };
+    const isListed = (await this.#kv.get(key, call)) !== undefined;
+    const lease = this.#kept?.lease;
+    if (isListed && !this.#isHealthy) await this.#kv.delete(key, call);
+    if (!isListed && this.#isHealthy && lease !== undefined)
+      await this.#kv.put(key, value, { lease, ...call });
+  }
+
+  async #check(): Promise<boolean> {
+    const { healthy } = this.#announcement;
+    if (healthy === undefined) return true;
+    const answered = new AbortController();
+    try {
+      const late = this.#kv.clock.sleep(this.#intervalMs, { signal: answered.signal }).then(
+        () => false,
+        () => false,
+      );
+      const result = await Promise.race([healthy(), late]);
+      return result === undefined || Boolean(result);
+    } catch {
+      return false;
+    } finally {
+      answered.abort();
+    }
+  }
+}

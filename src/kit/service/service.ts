@@ -1,0 +1,66 @@
+// `service`: validates the arguments of registration and discovery.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import { invalid, ttlOf } from '../../client/arguments.js';
+import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
+import { checkClient } from '../common/client-check.js';
+import { errorRecordOf } from '../common/errors.js';
+import { newId } from '../common/ids.js';
+import { OpenDiscovery } from './discovery.js';
+import { OpenRegistration } from './registration.js';
+import type { InstanceDescription, Service } from './types.js';
+
+const ttlMsDefault = 10_000;
+const metaBytesMax = 65_536;
+
+/**
+ * Opens the service whose instances are registered below `prefix`. Sends no request.
+ *
+ * @example
+ * ```ts
+ * import { service } from 'kvorum/kit';
+ *
+ * const api = service(kv, 'services/api/');
+ * await using registration = await api.register({ address: '10.0.0.5:8080' });
+ * await using instances = await api.discover();
+ * console.log(instances.pick()?.address);
+ * ```
+ */
+export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Meta> {
+  checkClient(kv, 'service');
+  checkPrefix(prefix);
+  return {
+    prefix,
+    async register(instance, options = {}) {
+      const given = checkOptions(options, 'register', ['healthy', 'ttlMs', 'timeoutMs', 'signal']);
+      const { healthy, ttlMs = ttlMsDefault, ...call } = given;
+      if (healthy !== undefined) checkFunction(healthy, 'healthy');
+      const value = encodeInstance(instance, ttlOf(ttlMs));
+      const id = newId(kv);
+      const registration = new OpenRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
+      await registration.start(call);
+      return registration;
+    },
+    async discover(options = {}) {
+      const range = kv.range({ prefix, ...checkOptions(options, 'discover', ['timeoutMs', 'signal']) });
+      const entries = await range.all();
+      return new OpenDiscovery(kv, prefix, entries, range.revision ?? 0);
+    },
+  };
+}
+
+function encodeInstance(instance: InstanceDescription, ttlMs: number): string {
+  const { address, meta } = checkOptions(instance, 'an instance', ['address', 'meta']);
+  checkName(address, 'address');
+  let bytes: number;
+  try {
+    bytes = meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta));
+  } catch (cause) {
+    throw invalid(`meta must be a JSON value: ${errorRecordOf(cause).message}`, cause);
+  }
+  if (bytes <= metaBytesMax) return JSON.stringify({ address, meta, ttlMs });
+  throw new KvorumError('TOO_LARGE', `meta has ${bytes} bytes as JSON, but the limit is ${metaBytesMax}`, {
+    details: { bytes, bytesMax: metaBytesMax },
+  });
+}
