@@ -10,10 +10,10 @@ import {
   type ServerOptions,
   type ServerResponse,
 } from 'node:http';
-import type { Socket } from 'node:net';
+import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
-import type { Report } from '../base/env.js';
+import type { Identity, Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
@@ -24,7 +24,8 @@ import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './htt
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import { listenOn } from './bind.js';
-import { SecureServer } from './secure-server.js';
+import { ProtocolSwitch } from './protocol-switch.js';
+import { detachListener, SecureServer } from './secure-server.js';
 import type { TlsAuthenticator } from './tls-policy.js';
 
 export interface ListenerOptions {
@@ -61,8 +62,11 @@ class ListenerRequest extends IncomingMessage {
 
 export class Listener {
   readonly apis: ApiMounts;
+  readonly protocols: ProtocolSwitch;
   private readonly options: ListenerOptions;
   private readonly server: Server;
+  /** The servers of further addresses. They pass their connections to `server`. */
+  private readonly extraServers: TcpServer[] = [];
   private readonly secure: SecureServer | undefined;
   private readonly upgrades: WebSocketServer;
   private readonly admission: Admission<Socket>;
@@ -81,22 +85,21 @@ export class Listener {
       // How often Node checks the timeout of the headers.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
+    const identityOf = (socket: Socket): Identity | undefined =>
+      this.secure?.verifiedPeerOf(socket)?.identity;
+    const admit = (socket: Socket): KvorumError | undefined => this.admit(socket, 'client');
+    this.protocols = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
     if (security !== undefined) {
       this.secure = new SecureServer({
         ...{ http, security, limits, report },
         isFromMember: (socket) => this.admission.hasMemberAt(originOf(socket.remoteAddress)),
         onHandshake: (socket) => this.admission.touch(socket),
+        onVerified: (socket, serve) => this.protocols.route(socket, serve),
       });
     }
-    this.server = this.secure?.server ?? createServer(http);
+    this.server = this.secure?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
-    this.apis = new ApiMounts({
-      limits,
-      report,
-      isSecure: security !== undefined,
-      identityOf: (socket) => this.secure?.verifiedPeerOf(socket)?.identity,
-      admit: (socket) => this.admit(socket, 'client'),
-    });
+    this.apis = new ApiMounts({ limits, report, isSecure: security !== undefined, identityOf, admit });
     this.server.on('connection', (socket: Socket) => this.arrive(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -130,6 +133,15 @@ export class Listener {
     return listenOn(this.server, { host, port, report });
   }
 
+  /** Accepts connections at another address too, under the same rules and limits. Rejects like `listen`. */
+  async listenAlso(host: string, port: number): Promise<{ port: number }> {
+    const options = { allowHalfOpen: this.secure === undefined, noDelay: true };
+    const server = createTcpServer(options, (socket) => this.server.emit('connection', socket));
+    const bound = await listenOn(server, { host, port, report: this.options.report });
+    this.extraServers.push(server);
+    return bound;
+  }
+
   /** Gives an identified connection a slot. Returns the error if none is free. */
   admit(socket: Socket, kind: SlotKind): KvorumError | undefined {
     const reason = this.admission.admit(this.tcpSocketOf(socket), kind);
@@ -152,23 +164,30 @@ export class Listener {
   }
 
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.apis.abortAll();
-    return new Promise((resolve) => {
-      // The only possible error is that the server was not listening.
-      this.server.close(() => resolve());
-    });
+    this.protocols.closeUndecided();
+    // The only possible error is that a server was not listening.
+    const servers = [this.server, ...this.extraServers];
+    await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 
   /** Destroys all connections that are not admitted links, whatever their state. */
   destroyConnections(): void {
     this.server.closeAllConnections();
+    for (const connection of this.protocols.connections) connection.drop();
     for (let left = this.admission.evict(); left !== undefined; left = this.admission.evict()) left.destroy();
   }
 
   /** Call this after the TLS policy in `security` has changed. */
   renew(): void {
     this.secure?.renew();
+  }
+
+  private createPlainServer(options: ServerOptions): Server {
+    const server = createServer(options);
+    const serve = detachListener(server, 'connection');
+    return server.on('connection', (socket: Socket) => this.protocols.route(socket, serve));
   }
 
   /** The underlying TCP socket, which is what admission control tracks. */

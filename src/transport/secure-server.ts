@@ -22,6 +22,8 @@ export interface SecureServerOptions {
   readonly isFromMember: (socket: Socket) => boolean;
   /** Called when a handshake starts. The time spent in the queue must not count as idle time. */
   readonly onHandshake: (socket: Socket) => void;
+  /** Receives each verified socket, and the function that serves HTTP/1.1 on it. */
+  readonly onVerified: (socket: Socket, serve: (socket: Socket) => void) => void;
 }
 
 /** First byte of a TLS handshake. HTTP begins with a letter. */
@@ -143,7 +145,7 @@ export class SecureServer {
     }
     this.openSockets.add(socket);
     socket.once('close', () => this.openSockets.delete(socket));
-    serve(socket);
+    this.options.onVerified(socket, serve);
   }
 }
 
@@ -163,7 +165,7 @@ function destroyOnEnd(this: Socket): void {
  * Detaches the server's built-in listener and returns it, so that it can be called later. The server still
  * tracks the connections it serves, for request timeouts and shutdown.
  */
-function detachListener(server: NetServer, event: string): (socket: Socket) => void {
+export function detachListener(server: NetServer, event: string): (socket: Socket) => void {
   const [builtIn] = server.listeners(event);
   server.removeAllListeners(event);
   return (socket) => void (builtIn as (this: NetServer, socket: Socket) => void).call(server, socket);
@@ -173,6 +175,6 @@ function detachListener(server: NetServer, event: string): (socket: Socket) => v
  * A unique key for an open connection. It includes the local address, because one remote port can connect to
  * several of them.
  */
-function nameOf({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`;
+function nameOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

@@ -64,7 +64,8 @@ export class TlsAuthenticator {
       requestCert: true,
       rejectUnauthorized: false,
       minVersion: 'TLSv1.2',
-      ALPNProtocols: [protocols.member, protocols.client],
+      // `h2` is for gRPC. It comes last, so that a client that offers both protocols gets HTTP/1.1.
+      ALPNProtocols: [protocols.member, protocols.client, 'h2'],
       // A connection is verified only once. Renegotiation could swap the certificate or stall responses.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
       handshakeTimeout: handshakeTimeoutMs,

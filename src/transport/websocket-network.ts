@@ -13,6 +13,7 @@ import { originOf, type SlotKind } from './admission.js';
 import type { ApiConnection } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
+import type { Http2Connection } from './http2-connection.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
 import { selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
@@ -97,6 +98,16 @@ export class WebSocketNetwork implements Network {
   /** Serves an HTTP API at `prefix`, such as `/v1`, and at every path under it. */
   mount(prefix: string, handler: ApiHandler): void {
     this.listener.apis.mount(prefix, handler);
+  }
+
+  /** Passes every connection that begins with the HTTP/2 preface to `accept`. */
+  serveHttp2(accept: (connection: Http2Connection) => void): void {
+    this.listener.protocols.onHttp2 = accept;
+  }
+
+  /** Accepts connections at another address too. Rejects like `listen`. */
+  listenAlso(host: string, port: number): Promise<{ port: number }> {
+    return this.listener.listenAlso(host, port);
   }
 
   /**
@@ -312,7 +323,8 @@ export class WebSocketNetwork implements Network {
     this.report({ kind: 'buffersFull', heldBytes, bytesMax, closed: holders.length });
   }
 
-  private *bufferHolders(): Iterable<Link | ApiConnection> {
+  private *bufferHolders(): Iterable<Link | ApiConnection | Http2Connection> {
+    yield* this.listener.protocols.connections;
     yield* this.listener.apis.connections;
     for (const link of this.links.values()) {
       if (link.inboundKind !== undefined && !link.isMember) yield link;

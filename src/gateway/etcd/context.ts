@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import type { Millis } from '../../base/env.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Backend, Call, ClusterInfo } from '../backend.js';
-import { etcdErrors } from './errors.js';
+import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall } from './service.js';
 
@@ -15,6 +15,8 @@ export interface EtcdSettings {
   readonly progressMs: Millis;
   /** How long a call with `hasleader` waits for a leader. */
   readonly electionTimeoutMs: Millis;
+  /** The memory for responses that are being built, over all calls. */
+  readonly bufferedBytesMax: number;
   /** Whether the node's address speaks TLS. */
   readonly isSecure: boolean;
 }
@@ -27,6 +29,12 @@ export const etcdVersion = '3.5.30';
 /** The longest wait for a write or for one step of a read, as in etcd. */
 export const stepTimeoutMs = 7_000;
 
+const responseBytesMax = 64 * 1_048_576;
+const responseTooLarge = new EtcdError(
+  grpcCodes.RESOURCE_EXHAUSTED,
+  `kvorum: the response is over the limit of ${responseBytesMax} bytes; read the range in pages, with a limit`,
+);
+
 export class EtcdContext {
   readonly backend: Backend;
   readonly settings: EtcdSettings;
@@ -36,6 +44,7 @@ export class EtcdContext {
    */
   reportedRevision: Revision = 0;
   private term = 0;
+  private heldBytes = 0;
   private ids: { readonly cluster: bigint; readonly member: bigint } | undefined;
 
   constructor(backend: Backend, settings: EtcdSettings) {
@@ -71,11 +80,25 @@ export class EtcdContext {
    * The options for the next backend call on behalf of `call`. Throws if the call is cancelled or overdue. A
    * backend call is not aborted once it has started, so a cancelled call keeps its slot until its work ends.
    */
-  step(call: EtcdCall): Call {
+  step(call: EtcdCall, timeoutMsMax = stepTimeoutMs): Call {
     if (call.isCancelled) throw etcdErrors.cancelled;
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
-    return { principal: call.principal, timeoutMs: Math.min(leftMs, stepTimeoutMs) };
+    return { principal: call.principal, timeoutMs: Math.min(leftMs, timeoutMsMax) };
+  }
+
+  /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
+  hold(call: EtcdCall, bytes: number): void {
+    if (call.heldBytes + bytes > responseBytesMax) throw responseTooLarge;
+    if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax)
+      throw etcdErrors.tooManyRequests;
+    call.heldBytes += bytes;
+    this.heldBytes += bytes;
+  }
+
+  /** Called when a unary call's handler has finished, and its transport takes over the response. */
+  release(call: EtcdCall): void {
+    this.heldBytes -= call.heldBytes;
   }
 
   nowMs(): Millis {

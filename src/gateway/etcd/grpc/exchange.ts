@@ -1,0 +1,215 @@
+// One gRPC call on an HTTP/2 stream: decodes its requests, runs its method, and sends responses and status.
+//
+// A call that was dispatched never ends with REFUSED_STREAM, because gRPC clients repeat such calls by
+// themselves and a write would be applied twice.
+
+import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import { EtcdError, grpcCodes, toEtcdError } from '../errors.js';
+import { decodeMessage, encodeMessage } from '../proto/binary.js';
+import { methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { RequestQueue } from '../request-queue.js';
+import {
+  PartedResponse,
+  requestBytesMax,
+  type EtcdCall,
+  type EtcdServer,
+  type ResponseStream,
+} from '../service.js';
+import { encodeFrame, encodeStatusMessage, framePrefix, FrameReader } from './framing.js';
+
+type Request = RequestOf<MethodName>;
+type Response = ResponseOf<MethodName>;
+
+const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
+const okTrailers = { 'grpc-status': '0' } as const;
+/** A stream with more unsent bytes is not writable. */
+const unsentBytesMax = 262_144;
+
+const notOneRequest = new EtcdError(
+  grpcCodes.INTERNAL,
+  'grpc: this method takes exactly one request message',
+);
+const truncated = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
+
+/** Ends a stream that has sent nothing yet with a status alone. */
+export function rejectStream(stream: ServerHttp2Stream, error: EtcdError): void {
+  if (stream.destroyed || stream.closed) return;
+  stream.respond({ ...responseHeaders, ...trailersOf(error) }, { endStream: true });
+  closeAfterResponse(stream);
+}
+
+function trailersOf({ code, message }: EtcdError): OutgoingHttpHeaders {
+  return { 'grpc-status': String(code), 'grpc-message': encodeStatusMessage(message) };
+}
+
+/** Discards the rest of the request, and asks the client to stop sending it. */
+function closeAfterResponse(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  stream.resume();
+  setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR));
+}
+
+export class GrpcExchange implements ResponseStream<Response> {
+  readonly call: EtcdCall;
+  readonly endsWhenIdle = false;
+  private readonly stream: ServerHttp2Stream;
+  private readonly name: MethodName;
+  private readonly server: EtcdServer;
+  private readonly onDone: (exchange: GrpcExchange) => void;
+  private readonly reader = new FrameReader(requestBytesMax);
+  /** The requests of a streaming method. */
+  private readonly requests: RequestQueue<Request> | undefined;
+  /** The request of a unary method. */
+  private request: Buffer | undefined;
+  private requestCount = 0;
+  private trailers: OutgoingHttpHeaders = okTrailers;
+  private drainWaiters: (() => void)[] = [];
+  private isWorking = false;
+  private isEnded = false;
+  private isClosed = false;
+  private isWithinMessage = false;
+
+  /** `onDone` is called when the stream has closed and the method's work has ended. */
+  constructor(
+    stream: ServerHttp2Stream,
+    name: MethodName,
+    call: EtcdCall,
+    server: EtcdServer,
+    onDone: (exchange: GrpcExchange) => void,
+  ) {
+    this.stream = stream;
+    this.name = name;
+    this.call = call;
+    this.server = server;
+    this.onDone = onDone;
+    stream.on('data', (chunk: Buffer) => this.receive(chunk));
+    stream.on('end', () => this.receiveEnd());
+    stream.on('close', () => this.closed());
+    if (methods[name].kind === 'unary') return;
+    // Node closes a reset stream only after its input is read, and a paused stream would never get that far.
+    stream.on('aborted', () => stream.destroy());
+    this.requests = new RequestQueue(stream);
+    void this.work(server.stream(name, this.requests, call, this));
+  }
+
+  get heldBytes(): number {
+    const input = this.reader.heldBytes + (this.request?.length ?? this.requests?.heldBytes ?? 0);
+    const buffered = this.isClosed ? 0 : this.stream.readableLength + this.stream.writableLength;
+    return input + buffered + this.call.heldBytes;
+  }
+
+  get isWritable(): boolean {
+    return this.stream.writableLength < unsentBytesMax;
+  }
+
+  send(response: Response): void {
+    if (!this.isOver) this.write(encodeFrame(methods[this.name].response, response));
+  }
+
+  drained(): Promise<void> {
+    if (this.isOver || this.isWritable) return Promise.resolve();
+    if (this.drainWaiters.length === 0) this.stream.once('drain', () => this.wakeWriters());
+    return new Promise((resolve) => this.drainWaiters.push(resolve));
+  }
+
+  /** Ends the call with a status, after the responses already sent. */
+  end(error?: EtcdError): void {
+    const { stream } = this;
+    const { isOver } = this;
+    this.cancel();
+    if (isOver) return;
+    if (error !== undefined && !stream.headersSent) return rejectStream(stream, error);
+    // A status cannot follow half a message.
+    if (this.isWithinMessage) return void stream.destroy(error);
+    if (error !== undefined) this.trailers = trailersOf(error);
+    this.respond();
+    stream.end();
+  }
+
+  private get isOver(): boolean {
+    return this.isEnded || this.stream.destroyed || this.stream.closed;
+  }
+
+  private receive(chunk: Buffer): void {
+    if (this.isOver) return;
+    const { kind, request } = methods[this.name];
+    try {
+      for (const message of this.reader.read(chunk)) {
+        if (++this.requestCount > 1 && kind !== 'bidi') throw notOneRequest;
+        if (this.requests === undefined) this.request = message;
+        else this.requests.push(decodeMessage(request, message), message.length);
+      }
+    } catch (error) {
+      this.end(toEtcdError(error));
+    }
+  }
+
+  private receiveEnd(): void {
+    if (this.isOver) return;
+    if (this.reader.heldBytes > 0) this.end(truncated);
+    else if (this.requests !== undefined) this.requests.end();
+    else if (this.request === undefined) this.end(notOneRequest);
+    else void this.work(this.serveUnary(this.request));
+  }
+
+  private async serveUnary(bytes: Buffer): Promise<void> {
+    const { request, response } = methods[this.name];
+    const result = await this.server.unary(this.name, decodeMessage(request, bytes), this.call);
+    if (!(result instanceof PartedResponse)) return this.send(result);
+    if (this.isOver) return;
+    this.isWithinMessage = true;
+    this.write(framePrefix(result.byteLength));
+    for await (const part of result.parts) {
+      if (this.isOver) return;
+      this.write(encodeMessage(response, part));
+      await this.drained();
+    }
+    this.isWithinMessage = false;
+  }
+
+  private async work(running: Promise<void>): Promise<void> {
+    this.isWorking = true;
+    let status: EtcdError | undefined;
+    try {
+      await running;
+    } catch (error) {
+      status = toEtcdError(error);
+    }
+    this.isWorking = false;
+    this.call.heldBytes = 0;
+    this.end(status);
+    if (this.isClosed) this.onDone(this);
+  }
+
+  private write(bytes: Uint8Array): void {
+    this.respond();
+    this.stream.write(bytes);
+  }
+
+  private respond(): void {
+    const { stream } = this;
+    if (stream.headersSent) return;
+    stream.respond(responseHeaders, { waitForTrailers: true });
+    stream.once('wantTrailers', () => {
+      stream.sendTrailers(this.trailers);
+      closeAfterResponse(stream);
+    });
+  }
+
+  private cancel(): void {
+    this.isEnded = true;
+    this.call.cancel();
+    this.requests?.discard();
+    this.wakeWriters();
+  }
+
+  private wakeWriters(): void {
+    for (const wake of this.drainWaiters.splice(0)) wake();
+  }
+
+  private closed(): void {
+    this.isClosed = true;
+    this.cancel();
+    if (!this.isWorking) this.onDone(this);
+  }
+}

@@ -1,0 +1,192 @@
+// Serves gRPC on HTTP/2 connections with `node:http2`. It bounds each connection's streams, headers and memory,
+// enforces deadlines, and turns each stream into a call. Bad input ends only its own call or connection.
+
+import {
+  constants,
+  createServer,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+  type ServerOptions,
+} from 'node:http2';
+import type { Clock } from '../../../base/env.js';
+import { mebibyte } from '../../../base/settings.js';
+import { principalOf, type Principal } from '../../../server/api/caller.js';
+import type { Http2Connection } from '../../../transport/http2-connection.js';
+import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
+import { grpcPathOf, methodNames } from '../proto/methods.js';
+import { EtcdCall, type EtcdServer } from '../service.js';
+import { GrpcExchange, rejectStream } from './exchange.js';
+import { compressionUnsupported, parseTimeout } from './framing.js';
+
+export interface GrpcServerOptions {
+  readonly server: EtcdServer;
+  readonly clock: Clock;
+  /** The node's `limits.bufferedBytesMax`, which one connection may not exceed either. */
+  readonly bufferedBytesMax: number;
+  /** Overrides for tests. */
+  readonly limits?: Partial<typeof grpcLimits>;
+}
+
+export const grpcLimits = {
+  /** Calls per connection. A call that the client has reset counts until its work has ended (CVE-2023-44487). */
+  streamsMax: 4_096,
+  /** Calls on the node. */
+  callsMax: 100_000,
+  headerBytesMax: 16_384,
+  /** The time for the rest of the preface, which ends with the client's settings. */
+  prefaceTimeoutMs: 5_000,
+  streamWindowBytes: 262_144,
+  connectionWindowBytes: 4 * mebibyte,
+  deadlineCheckMs: 100,
+};
+
+const methodsByPath = new Map(methodNames.map((name) => [grpcPathOf(name), name]));
+const originRefused = new EtcdError(
+  grpcCodes.PERMISSION_DENIED,
+  'kvorum: web pages may not use the etcd API (the request has an Origin header)',
+);
+
+interface Client {
+  readonly connection: Http2Connection;
+  readonly principal: Principal;
+  readonly exchanges: Set<GrpcExchange>;
+  /** Set if the connection got no client slot. */
+  rejection: EtcdError | undefined;
+}
+
+export class GrpcServer {
+  private readonly options: GrpcServerOptions;
+  private readonly limits: typeof grpcLimits;
+  private readonly http2: Http2Server;
+  private readonly sessions = new Set<ServerHttp2Session>();
+  private readonly withDeadline = new Set<GrpcExchange>();
+  private readonly deadlineTimer: NodeJS.Timeout;
+  private callCount = 0;
+
+  constructor(options: GrpcServerOptions) {
+    this.options = options;
+    this.limits = { ...grpcLimits, ...options.limits };
+    const { streamsMax, headerBytesMax, streamWindowBytes, deadlineCheckMs } = this.limits;
+    // Node 22.10 and later take the reset limits. Before that, a connection may reset 1,000 streams at once
+    // and 33 a second, and is closed above that (nodejs/node#56306).
+    const http2Options: ServerOptions & { streamResetBurst: number; streamResetRate: number } = {
+      settings: {
+        maxConcurrentStreams: streamsMax,
+        maxHeaderListSize: headerBytesMax,
+        initialWindowSize: streamWindowBytes,
+      },
+      maxSessionMemory: Math.ceil(options.bufferedBytesMax / mebibyte),
+      streamResetBurst: 16 * streamsMax,
+      streamResetRate: streamsMax,
+    };
+    this.http2 = createServer(http2Options);
+    this.deadlineTimer = setInterval(() => this.expireCalls(), deadlineCheckMs).unref();
+  }
+
+  accept(connection: Http2Connection): void {
+    if (connection.stream.destroyed) return;
+    // The session is created synchronously.
+    this.http2.once('session', (session) => this.serve(session, connection));
+    this.http2.emit('connection', connection.stream);
+  }
+
+  /** Sends GOAWAY. Each connection closes when its running calls have ended. */
+  close(): void {
+    clearInterval(this.deadlineTimer);
+    for (const session of this.sessions) session.close();
+  }
+
+  private serve(session: ServerHttp2Session, connection: Http2Connection): void {
+    const principal = principalOf(connection.identity);
+    const client: Client = { connection, principal, exchanges: new Set(), rejection: undefined };
+    connection.countHeldBytes = () => {
+      let bytes = 0;
+      for (const exchange of client.exchanges) bytes += exchange.heldBytes;
+      return bytes;
+    };
+    const prefaceTimer = setTimeout(() => connection.drop(), this.limits.prefaceTimeoutMs);
+    session.once('remoteSettings', () => {
+      if (session.destroyed) return;
+      session.setLocalWindowSize(this.limits.connectionWindowBytes);
+      const error = connection.admit();
+      // Without a slot, the connection lives just long enough to report why.
+      if (error === undefined) clearTimeout(prefaceTimer);
+      else client.rejection = etcdErrors.tooManyRequests;
+    });
+    session.on('stream', (stream, headers) => this.open(client, stream, headers));
+    session.on('error', () => connection.drop());
+    this.sessions.add(session);
+    connection.stream.once('close', () => {
+      clearTimeout(prefaceTimer);
+      this.sessions.delete(session);
+      session.destroy();
+    });
+  }
+
+  private open(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    // A reset by the client is an error here. The `close` event follows it.
+    stream.on('error', () => undefined);
+    if (stream.destroyed || stream.closed) return void stream.destroy();
+    if (client.exchanges.size >= this.limits.streamsMax)
+      return stream.close(constants.NGHTTP2_REFUSED_STREAM);
+    if (
+      headers[':method'] !== 'POST' ||
+      !/^application\/grpc($|\+proto|;)/.test(headers['content-type'] ?? '')
+    ) {
+      return rejectPlainRequest(stream, headers[':method']);
+    }
+    try {
+      if (client.rejection !== undefined) throw client.rejection;
+      if (this.callCount >= this.limits.callsMax) throw etcdErrors.tooManyRequests;
+      this.begin(client, stream, headers);
+    } catch (error) {
+      rejectStream(stream, toEtcdError(error));
+    }
+  }
+
+  private begin(
+    { connection, principal, exchanges }: Client,
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+  ): void {
+    const path = headers[':path'] ?? '';
+    const name = methodsByPath.get(path);
+    if (name === undefined)
+      throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
+    if (headers.origin !== undefined) throw originRefused;
+    if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') throw compressionUnsupported;
+    const call = new EtcdCall({
+      principal,
+      token: headers['token']?.toString() ?? headers.authorization,
+      address: connection.remote.address,
+      requiresLeader: headers['hasleader'] === 'true',
+      deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
+      acceptsParts: true,
+    });
+    const exchange = new GrpcExchange(stream, name, call, this.options.server, (done) => {
+      if (exchanges.delete(done)) this.callCount--;
+      this.withDeadline.delete(done);
+    });
+    this.callCount++;
+    exchanges.add(exchange);
+    if (call.deadlineMs < Infinity) this.withDeadline.add(exchange);
+  }
+
+  private expireCalls(): void {
+    const nowMs = this.options.clock.nowMs();
+    for (const exchange of this.withDeadline) {
+      if (exchange.call.deadlineMs > nowMs) continue;
+      this.withDeadline.delete(exchange);
+      exchange.end(etcdErrors.deadlineExceeded);
+    }
+  }
+}
+
+function rejectPlainRequest(stream: ServerHttp2Stream, method: string | undefined): void {
+  stream.respond({ ':status': 415, 'content-type': 'text/plain' });
+  stream.resume();
+  if (method !== 'HEAD')
+    stream.end('HTTP/2 at this address serves only gRPC; use HTTP/1.1 for other requests\n');
+}

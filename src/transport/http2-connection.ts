@@ -1,0 +1,115 @@
+// A connection that speaks HTTP/2, as the listener hands it to the protocol's server. Its input is delivered in
+// small pieces and time slices. Left to itself, `node:http2` would parse megabytes of requests in one
+// event-loop tick, and a flood of them would delay Raft's heartbeats.
+
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import type { Identity, Origin } from '../base/env.js';
+import type { KvorumError } from '../base/errors.js';
+import { originOf } from './admission.js';
+import type { BufferHolder } from './buffer-budget.js';
+
+export interface Http2ConnectionOptions {
+  /** Paused, with the preface still unread. */
+  readonly socket: Socket;
+  readonly identity: Identity | undefined;
+  readonly scheduler: InputScheduler;
+  readonly admit: () => KvorumError | undefined;
+}
+
+/** Holds at most a few hundred requests. */
+const pieceBytes = 8_192;
+const sliceMs = 4;
+/** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
+const keepAliveMs = 30_000;
+
+export class Http2Connection implements BufferHolder {
+  /** The bytes of the connection, beginning with the preface. */
+  readonly stream: Duplex;
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
+  /** Gives the connection a client slot. Returns the error if none is free. */
+  readonly admit: () => KvorumError | undefined;
+  /** Set by the server: the bytes that it holds for this connection's calls. */
+  countHeldBytes: () => number = () => 0;
+  private readonly socket: Socket;
+
+  constructor({ socket, identity, scheduler, admit }: Http2ConnectionOptions) {
+    this.socket = socket;
+    this.identity = identity;
+    this.remote = originOf(socket.remoteAddress);
+    this.admit = admit;
+    const drop = (): void => this.drop();
+    const wake = (): void => scheduler.wake(this);
+    socket.setKeepAlive(true, keepAliveMs);
+    socket.on('readable', wake).on('error', drop).on('end', drop).on('close', drop);
+    this.stream = new Duplex({
+      read: wake,
+      writev: (parts, done) => this.write(parts, done),
+      final: (done) => {
+        socket.destroySoon();
+        done();
+      },
+    });
+    this.stream.on('resume', wake).on('error', drop).on('close', drop);
+  }
+
+  get heldBytes(): number {
+    return this.stream.destroyed ? 0 : this.socket.writableLength + this.countHeldBytes();
+  }
+
+  drop(): void {
+    this.stream.destroy();
+    this.socket.destroy();
+  }
+
+  /** Delivers the next piece of input. Returns false if there is none, or the reader is not ready for it. */
+  deliverPiece(): boolean {
+    const { stream } = this;
+    if (stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0) return false;
+    const piece = this.socket.read(Math.min(this.socket.readableLength, pieceBytes)) as Buffer | null;
+    if (piece !== null) stream.push(piece);
+    return piece !== null;
+  }
+
+  private write(parts: { chunk: Buffer }[], done: () => void): void {
+    const { socket } = this;
+    socket.cork();
+    // A failed write also emits `error` on the socket, which drops the connection.
+    parts.forEach(({ chunk }, at) => socket.write(chunk, at === parts.length - 1 ? () => done() : undefined));
+    socket.uncork();
+  }
+}
+
+/** Delivers the input of all HTTP/2 connections round-robin, for at most one time slice per tick. */
+export class InputScheduler {
+  private readonly ready = new Set<Http2Connection>();
+  private sliceEndMs: number | undefined;
+  private isRunning = false;
+
+  wake(connection: Http2Connection): void {
+    this.ready.add(connection);
+    if (this.isRunning) return;
+    this.isRunning = true;
+    queueMicrotask(() => void this.run());
+  }
+
+  private async run(): Promise<void> {
+    for (const connection of this.ready) {
+      while (this.isSliceOver()) await new Promise((resolve) => setImmediate(resolve));
+      this.ready.delete(connection);
+      if (!connection.deliverPiece()) continue;
+      this.ready.add(connection);
+      // Requests are dispatched in `nextTick` callbacks, whose time must count towards the slice.
+      await new Promise((resolve) => process.nextTick(resolve));
+    }
+    this.isRunning = false;
+  }
+
+  private isSliceOver(): boolean {
+    if (this.sliceEndMs !== undefined) return performance.now() >= this.sliceEndMs;
+    this.sliceEndMs = performance.now() + sliceMs;
+    setImmediate(() => (this.sliceEndMs = undefined));
+    return false;
+  }
+}

@@ -1,0 +1,77 @@
+// Tells HTTP/2 from HTTP/1.1 on one port by a connection's first bytes, with or without TLS.
+
+import type { Socket } from 'node:net';
+import type { Identity } from '../base/env.js';
+import type { KvorumError } from '../base/errors.js';
+import { rejectConnection } from './http.js';
+import { Http2Connection, InputScheduler } from './http2-connection.js';
+
+export interface ProtocolSwitchOptions {
+  /** How long a connection may take to show its protocol. */
+  readonly timeoutMs: number;
+  readonly identityOf: (socket: Socket) => Identity | undefined;
+  readonly admit: (socket: Socket) => KvorumError | undefined;
+}
+
+const preface = Buffer.from('PRI * HTTP/2.0');
+
+export class ProtocolSwitch {
+  /** Receives the HTTP/2 connections. Without it, every connection is HTTP/1.1. */
+  onHttp2: ((connection: Http2Connection) => void) | undefined;
+  readonly connections = new Set<Http2Connection>();
+  private readonly options: ProtocolSwitchOptions;
+  private readonly undecided = new Set<Socket>();
+  private readonly scheduler = new InputScheduler();
+
+  constructor(options: ProtocolSwitchOptions) {
+    this.options = options;
+  }
+
+  /** Passes the socket, with all its input unread, to `serveHttp1` or to `onHttp2`. */
+  route(socket: Socket, serveHttp1: (socket: Socket) => void): void {
+    if (this.onHttp2 === undefined) return serveHttp1(socket);
+    const { timeoutMs } = this.options;
+    let head: Buffer = Buffer.alloc(0);
+    const destroy = (): void => void socket.destroy();
+    const stopWaiting = (): void => {
+      clearTimeout(timer);
+      this.undecided.delete(socket);
+      socket.off('data', onData).off('end', destroy).off('close', stopWaiting);
+    };
+    const timer = setTimeout(() => {
+      stopWaiting();
+      rejectConnection(socket, 408, `no request arrived within ${timeoutMs} ms`);
+    }, timeoutMs);
+    const onData = (part: Buffer): void => {
+      head = head.length === 0 ? part : Buffer.concat([head, part]);
+      const length = Math.min(head.length, preface.length);
+      const isHttp2 = head.compare(preface, 0, length, 0, length) === 0;
+      if (isHttp2 && length < preface.length) return;
+      stopWaiting();
+      socket.off('error', destroy).pause().unshift(head);
+      if (isHttp2) return this.serveHttp2(socket);
+      serveHttp1(socket);
+      socket.resume();
+    };
+    this.undecided.add(socket);
+    socket.on('data', onData).on('end', destroy).on('error', destroy).on('close', stopWaiting);
+  }
+
+  /** Closes the connections that have not shown their protocol. */
+  closeUndecided(): void {
+    for (const socket of this.undecided) socket.destroy();
+  }
+
+  private serveHttp2(socket: Socket): void {
+    const { identityOf, admit } = this.options;
+    const connection = new Http2Connection({
+      socket,
+      identity: identityOf(socket),
+      scheduler: this.scheduler,
+      admit: () => admit(socket),
+    });
+    this.connections.add(connection);
+    connection.stream.once('close', () => this.connections.delete(connection));
+    this.onHttp2?.(connection);
+  }
+}
