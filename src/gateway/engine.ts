@@ -7,7 +7,7 @@ import { ClientEngine } from '../client/engine/engine.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../client/engine/env.js';
 import type { PendingRequest, SentRequest } from '../client/engine/pending-request.js';
 import { requestRule, type EngineDone, type EngineRequest } from '../client/engine/requests.js';
-import type { Principal } from '../server/api/caller.js';
+import { canonicalPrincipal, type Principal } from '../server/api/caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { GatewayContext } from './context.js';
@@ -26,7 +26,7 @@ class InProcessNetwork implements ClientNetwork {
   constructor(context: GatewayContext, caller: Principal, handler: () => ClientNetworkHandler) {
     this.principal = caller.name === 'anonymous' ? undefined : caller.name;
     this.context = context;
-    this.caller = caller;
+    this.caller = canonicalPrincipal(caller);
     this.handler = handler;
   }
 

@@ -2,7 +2,12 @@
 // heavy reads and streams fairly between callers, so one principal cannot starve another.
 
 import type { TimerHandle } from '../base/env.js';
-import type { CallerLimits, Principal, ResponseFrame } from '../server/api/caller.js';
+import {
+  canonicalPrincipal,
+  type CallerLimits,
+  type Principal,
+  type ResponseFrame,
+} from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import { keyOf, type GatewayContext } from './context.js';
@@ -28,7 +33,7 @@ export class PrincipalCaller implements StreamCaller {
   lastId = 0;
 
   constructor(principal: Principal) {
-    this.principal = principal;
+    this.principal = canonicalPrincipal(principal);
   }
 
   isCancelled(requestId: number): boolean {

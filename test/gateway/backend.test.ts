@@ -95,6 +95,12 @@ describe('commands', () => {
     expect(await backendOf(cluster, leader).execute(revoke, user('ada'))).toMatchObject({ code: 'OK' });
   });
 
+  test('an anonymous lease that was granted through a follower has no owner', async () => {
+    const { backend } = await start();
+    const leaseId = await backend.withClient({ ...anonymous }, (kv) => kv.grantLease({ ttlMs: 60_000 }));
+    expect(await cluster.client().revokeLease(leaseId)).toBe(0);
+  });
+
   test('invalid first writes do not use up the sessions of a principal', async () => {
     const { backend } = await start();
     await cluster.client().put('text', 'not a number');

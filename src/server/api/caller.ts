@@ -30,6 +30,11 @@ export function principalOf(identity: Identity | undefined): Principal {
   return identity === undefined ? anonymous : { name: uriOf(identity) };
 }
 
+/** The anonymous principal is recognized by its object identity, so a copy of it must be replaced by the original. */
+export function canonicalPrincipal(principal: Principal): Principal {
+  return principal.name === anonymous.name && principal.tokenId === undefined ? anonymous : principal;
+}
+
 /** Per-caller resource limits. */
 export interface CallerLimits {
   /** Pending requests. */

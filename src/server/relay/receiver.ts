@@ -7,7 +7,13 @@ import { KvorumError } from '../../base/errors.js';
 import { decodeClientFrames } from '../../wire/clients/request-codec.js';
 import { encodeServerMessages } from '../../wire/clients/response-codec.js';
 import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-frames.js';
-import { errorResponse, type Caller, type CallerLimits, type Principal } from '../api/caller.js';
+import {
+  canonicalPrincipal,
+  errorResponse,
+  type Caller,
+  type CallerLimits,
+  type Principal,
+} from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
 import type { RelayedResponse } from './forwarder.js';
@@ -65,7 +71,7 @@ class RemoteCaller implements Caller {
     this.limits = limits;
     this.origin = origin;
     this.onResponse = onResponse;
-    this.principal = tokenId === undefined ? { name } : { name, tokenId };
+    this.principal = canonicalPrincipal(tokenId === undefined ? { name } : { name, tokenId });
     this.address = address ?? '';
     this.knowsSlots = knowsSlots;
     this.knowsHealth = knowsHealth;
