@@ -2,6 +2,7 @@
 
 import type { NodeParts } from '../server/server.js';
 import type { Backend } from './backend.js';
+import { apiPrefix, createHttpApi } from './http/api.js';
 
 export interface MountedAdapter {
   /** Called after the node has stopped and the backend has failed its pending calls, before the port closes. */
@@ -12,7 +13,11 @@ export interface MountedAdapter {
  * Called before the node listens. An adapter attaches itself to `parts.listeners.network`, and reaches the store
  * only through `backend`.
  */
-export function mountAdapters(_backend: Backend, _parts: NodeParts): MountedAdapter[] {
-  const adapters: MountedAdapter[] = [];
+export function mountAdapters(backend: Backend, parts: NodeParts): MountedAdapter[] {
+  const { members, http: config } = parts.options.cluster;
+  const addresses = members.map(({ address }) => address);
+  const http = createHttpApi({ backend, config, addresses, report: parts.report });
+  if (config?.enabled !== false) parts.listeners.network.mount(apiPrefix, http.handle);
+  const adapters: MountedAdapter[] = [http];
   return adapters;
 }

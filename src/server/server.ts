@@ -435,6 +435,7 @@ function reload(
       settings.push('health');
     if (cluster.name !== started.cluster.name) settings.push('name');
     if (!isDeepStrictEqual(cluster.tls, started.cluster.tls)) settings.push('tls');
+    if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
     report({ kind: 'clusterFileRead' });
     if (settings.length > 0) report({ kind: 'settingsNeedRestart', settings });
     return cluster;

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import type { ClusterStatus, KvorumClient, NodeReport } from '../../client/index.js';
+import { statusToJson } from '../../client/json.js';
 import { visible } from '../terminal/escapes.js';
 import { Finding } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
@@ -27,15 +28,6 @@ export async function readWholeStatus(client: KvorumClient, timeoutMs: number): 
   const first = await client.status({ timeoutMs });
   if (!first.nodes.some((node) => node.reachable)) return first;
   return client.status({ timeoutMs });
-}
-
-/** The status as one JSON document, with `null` for unknown values. */
-function statusToJson(status: ClusterStatus): Record<string, unknown> {
-  const { clusterId = null, leader = null, term, principal, nodes } = status;
-  const { voters = null, learners = null, unavailable = null, notJoined = null } = status;
-  const { hasQuorum = null, failuresTolerated = null } = status;
-  const quorum = { voters, learners, unavailable, notJoined, hasQuorum, failuresTolerated };
-  return { clusterId, leader, term, principal, ...quorum, nodes };
 }
 
 /** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */

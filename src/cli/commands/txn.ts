@@ -2,12 +2,13 @@
 
 import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
-import type { StepResult, TransactionOutcome } from '../../client/index.js';
+import type { TransactionOutcome } from '../../client/index.js';
+import { outcomeToJson } from '../../client/json.js';
 import { escapeBytes, escapeKey } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { addClientFlags, readStdin, withClient, type ClientFlags } from '../terminal/options.js';
-import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
+import { writeJson, writeLine } from '../terminal/output.js';
 
 export function addTransactionCommand(program: Command): void {
   addGuardFlag(addClientFlags(program.command('txn')))
@@ -40,21 +41,6 @@ async function fileOf(path: string): Promise<Uint8Array> {
   } catch (error) {
     throw new UsageError(`cannot read ${path}: ${(error as Error).message}`);
   }
-}
-
-function outcomeToJson({ succeeded, results }: TransactionOutcome): Record<string, unknown> {
-  return { succeeded, results: results.map(resultToJson) };
-}
-
-function resultToJson(result: StepResult): Record<string, unknown> {
-  const { entry, previous, entries, transaction, ...rest } = result;
-  return {
-    ...rest,
-    ...('entry' in result ? { entry: entry === undefined ? null : entryToJson(entry) } : {}),
-    ...('previous' in result ? { previous: previous === undefined ? null : entryToJson(previous) } : {}),
-    ...(entries === undefined ? {} : { entries: entries.map((one) => entryToJson(one)) }),
-    ...(transaction === undefined ? {} : { transaction: outcomeToJson(transaction) }),
-  };
 }
 
 /** One line for each key that was read, and the count of each delete. */
