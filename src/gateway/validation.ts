@@ -28,7 +28,8 @@ export function checkFrame<T extends ClientFrame>(build: () => T): T {
   return checked(() => {
     const frame = build();
     const declared = clientFrames[frame.kind] as unknown as Frame<ClientFrame>;
-    declared.decode(declared.encode(frame));
+    // On the wire, an absent field arrives as nil.
+    declared.decode(declared.encode(frame).map((field) => field ?? null));
     return frame;
   });
 }

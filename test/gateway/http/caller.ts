@@ -69,6 +69,13 @@ export function percentEncode(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex').replace(/../g, '%$&');
 }
 
+export function isolate(cluster: TestCluster, node: string): void {
+  cluster.partition(
+    [node],
+    cluster.nodes.filter((other) => other !== node),
+  );
+}
+
 export class HttpCaller {
   /** The errors that the API reported as bugs. */
   readonly failures: unknown[] = [];

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { iterations } from '../../iterations.js';
-import { HttpCaller, percentEncode, type EntryJson } from './caller.js';
+import { HttpCaller, isolate, percentEncode, type EntryJson } from './caller.js';
 
 let http: HttpCaller;
 beforeAll(async () => void (http = await HttpCaller.start()));
@@ -215,7 +215,7 @@ describe('the cluster', () => {
     const { cluster } = http;
     const node = cluster.leader ?? '';
     await http.put('/kv/cut', '1', { node });
-    cluster.partition([node]);
+    isolate(cluster, node);
     expect((await http.put('/kv/cut?timeoutMs=3000', '2', { node })).json).toMatchObject({
       status: 504,
       outcome: 'unknown',

@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { followerOf } from '../backends.js';
-import { HttpCaller, parseEvents, type ServerEvent } from './caller.js';
+import { HttpCaller, isolate, parseEvents, type ServerEvent } from './caller.js';
 
 let http: HttpCaller;
 beforeEach(async () => void (http = await HttpCaller.start()));
@@ -80,7 +80,7 @@ describe('server-sent events', () => {
   test('end with an error when the node is cut off, where no new watch starts', async () => {
     const node = followerOf(http.cluster);
     const stream = await http.watch('key=a', { node });
-    http.cluster.partition([node]);
+    isolate(http.cluster, node);
     await http.cluster.waitFor(() => stream.hasEnded);
     expect(stream.events.at(-1)).toMatchObject({
       event: 'error',
