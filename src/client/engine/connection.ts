@@ -53,6 +53,8 @@ export interface ConnectionEvents {
   onSuspect(connection: Connection): void;
   /** No responsive leader is connected, so any node's leader notice is needed. */
   readonly isLeaderMissing: boolean;
+  /** Requests that are not completed. */
+  readonly pendingCount: number;
 }
 
 /** How long to wait before sending again on a link that rejected a message. */
@@ -67,6 +69,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   nodeId: string | undefined = undefined;
   /** The highest format level that this node knows. */
   formatLevelMax = 0;
+  /** The node does not advertise this address, which may therefore be a load balancer's. */
+  isIndirect = false;
   /** The node can relay requests to the leader. */
   canRelay = false;
   /** The leader according to this node, while the connection is ready. */
@@ -452,6 +456,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
     this.canRelay = hello.relays === true;
+    this.isIndirect = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();

@@ -25,6 +25,9 @@ export interface Addresses {
   readonly dialsMembers?: boolean;
 }
 
+/** Longer than an election, so that a node that is merely waiting for one is not abandoned. */
+const rebalanceMs = 3_000;
+
 export class Connections {
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
@@ -48,6 +51,7 @@ export class Connections {
   private leaderlessSinceMs: number | undefined;
   /** Re-evaluates the leader when a denial expires, or when it is time to try a leader of a lower term. */
   private readonly reviewAlarm: Alarm;
+  private readonly rebalanceAlarm: Alarm;
 
   /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
   constructor(
@@ -63,6 +67,7 @@ export class Connections {
     this.events = events;
     this.onLeaderChange = onLeaderChange;
     this.reviewAlarm = new Alarm(context.alarms, () => this.updateLeader());
+    this.rebalanceAlarm = new Alarm(context.alarms, () => this.rebalance());
     for (const endpoint of endpoints) this.add(endpoint);
   }
 
@@ -90,6 +95,7 @@ export class Connections {
 
   stop(reason: string): void {
     this.reviewAlarm.clear();
+    this.rebalanceAlarm.clear();
     for (const connection of this.byAddress.values()) connection.stop(reason);
     this.leaderConnection = undefined;
   }
@@ -382,6 +388,22 @@ export class Connections {
     if (reviewAtMs !== Infinity) this.reviewAlarm.set(reviewAtMs);
     const connection = direct ?? relay.connection;
     this.setLeader(connection, connection === undefined ? undefined : leaderId, nowMs);
+    if (this.strandedConnection === undefined) this.rebalanceAlarm.clear();
+    else if (!this.rebalanceAlarm.isSet) this.rebalanceAlarm.set(nowMs + rebalanceMs);
+  }
+
+  /** The only ready connection, if it does not reach a leader and may pass through a load balancer. */
+  private get strandedConnection(): Connection | undefined {
+    if (this.leaderConnection !== undefined || !this.dialsMembers) return undefined;
+    const [only, other] = [...this.all].filter(({ state }) => state === 'ready');
+    return other === undefined && only?.isIndirect === true ? only : undefined;
+  }
+
+  /** Lets a load balancer choose another node. Without waiting requests, that would only interrupt streams. */
+  private rebalance(): void {
+    const reason = `the node has reached no leader for ${rebalanceMs} ms, and a load balancer may choose another`;
+    if (this.events.pendingCount > 0) this.strandedConnection?.reconnect(reason);
+    else this.updateLeader();
   }
 
   private setLeader(connection: Connection | undefined, leaderId: string | undefined, nowMs: number): void {

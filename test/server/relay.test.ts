@@ -1,0 +1,163 @@
+// The relay between two members, without Raft: what a forwarded request carries, and how it fails.
+
+import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.js';
+import type { Caller, Principal, ResponseFrame } from '../../src/server/api/caller.js';
+import type { RequestFrame } from '../../src/server/api/dispatcher.js';
+import { forwarderLimits } from '../../src/server/relay/forwarder.js';
+import type { RelayState } from '../../src/server/relay/outbox.js';
+import { Relay } from '../../src/server/relay/relay.js';
+import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
+import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
+import type { RelayFrame } from '../../src/wire/peers/relay-frames.js';
+import { FakeWorld } from '../client/fake-world.js';
+
+const limits = { requestsMax: 100, streamsMax: 0 };
+const write = (requestId: number, bytes = 1): RequestFrame => ({
+  kind: 'write',
+  requestId,
+  timeoutMs: 1_000,
+  command: new Uint8Array(bytes),
+});
+const written = (requestId: number, revision: number): ResponseFrame => ({
+  ...{ kind: 'written', requestId, code: 'OK', revision, count: 0, current: undefined },
+});
+
+/** The follower `f` and the leader `l`. */
+class Pair {
+  readonly world = new FakeWorld();
+  state: RelayState = 'up';
+  isLinkFull = false;
+  readonly served: { caller: Caller; frame: RequestFrame }[] = [];
+  readonly responses: ResponseFrame[] = [];
+  readonly leader = this.relayOf('l', 1);
+  follower = this.relayOf('f', 2);
+
+  relayOf(nodeId: string, seed: number): Relay {
+    const { clock, timers } = this.world.env;
+    const random = new Prng(seed);
+    const sendRelay = (peer: string, frame: RelayFrame): boolean => {
+      if (this.isLinkFull) return false;
+      const [sent] = decodePeerFrames(encodePeerFrames([frame])) as [RelayFrame];
+      timers.set(1, () => (peer === 'l' ? this.leader : this.follower).receive(nodeId, sent));
+      return true;
+    };
+    const relay: Relay = new Relay({
+      ...{ nodeId, clock, timers, limits, entropy: { bytes: (length) => random.bytes(length) } },
+      links: { relayStateOf: () => this.state, sendRelay },
+      callers: { request: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
+      leaderId: () => 'l',
+      leaderTimeMs: () => undefined,
+      drained: () => undefined,
+      wake: () => timers.defer(() => relay.flush()),
+    });
+    return relay;
+  }
+
+  caller(principal: Principal = { name: 'anonymous' }, address = ''): Caller {
+    return {
+      ...{ principal, limits, address, knowsSlots: true, isGone: false, writableBytes: Infinity },
+      isCancelled: () => false,
+      respond: (response) => this.responses.push(response),
+    };
+  }
+
+  forward(frame: RequestFrame, caller = this.caller()): void {
+    this.follower.forward(caller, frame);
+    this.world.run(5);
+  }
+
+  respond(index: number, revision: number): void {
+    const { caller, frame } = this.served[index] ?? {};
+    caller?.respond(written(frame?.requestId ?? 0, revision));
+    this.world.run(5);
+  }
+}
+
+test("a forwarded request carries its caller's principal, token and address", () => {
+  const pair = new Pair();
+  const [ada, bob] = [pair.caller({ name: 'ada', tokenId: 't1' }, '192.0.2.1'), pair.caller({ name: 'bob' })];
+  for (const caller of [ada, bob, ada]) pair.follower.forward(caller, write(7));
+  pair.forward(write(8), bob);
+  expect(pair.served.map(({ caller }) => [caller.principal, caller.address])).toEqual([
+    [ada.principal, '192.0.2.1'],
+    [ada.principal, '192.0.2.1'],
+    [bob.principal, ''],
+    [bob.principal, ''],
+  ]);
+  pair.forward(write(9), ada);
+  // Limits per connection count on one caller for each connection.
+  expect(new Set(pair.served.map(({ caller }) => caller)).size).toBe(2);
+  pair.respond(3, 42);
+  expect(pair.responses).toMatchObject([{ requestId: 8, revision: 42 }]);
+});
+
+test.each([
+  ['down', /not connected to node l/],
+  ['unsupported', /node l runs an older version/],
+] as const)('while the link is %s, a write fails with the outcome none', (state, message) => {
+  const pair = new Pair();
+  pair.state = state;
+  pair.forward(write(1));
+  expect(pair.responses).toMatchObject([
+    { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(message) },
+  ]);
+  expect(pair.served).toEqual([]);
+  expect(pair.follower.versionObstacle !== undefined).toBe(state === 'unsupported');
+});
+
+test('a forwarded write without a response fails once, with the outcome unknown', () => {
+  const ends: ((pair: Pair) => void)[] = [
+    ({ follower }) => follower.linkLost('l'),
+    ({ follower }) => follower.leaderChanged('other'),
+    ({ follower }) => follower.closeAll('stopping'),
+    ({ world }) => world.run(2_000),
+  ];
+  for (const end of ends) {
+    const pair = new Pair();
+    pair.forward(write(1));
+    pair.forward({ kind: 'members', requestId: 2, timeoutMs: 1_000 });
+    end(pair);
+    pair.respond(0, 42);
+    expect(pair.responses).toMatchObject([
+      { requestId: 1, kind: 'error', outcome: 'unknown' },
+      { requestId: 2, kind: 'error', outcome: 'none' },
+    ]);
+  }
+});
+
+test('a response to an earlier process of the node answers no request of the current one', () => {
+  const pair = new Pair();
+  pair.forward(write(1));
+  pair.follower = pair.relayOf('f', 3);
+  pair.forward(write(1));
+  pair.respond(0, 41);
+  pair.respond(1, 42);
+  expect(pair.responses).toMatchObject([{ revision: 42 }]);
+});
+
+test('requests wait in order while the link is full, up to a limit', () => {
+  const pair = new Pair();
+  pair.isLinkFull = true;
+  const large = write(0, 2 * 1_048_576);
+  const count = forwarderLimits.bytesMax / (2 * 1_048_576);
+  const caller = pair.caller();
+  for (let i = 0; i <= count; i++) pair.follower.forward(caller, { ...large, requestId: i });
+  expect(pair.responses).toMatchObject([{ requestId: count, code: 'OVERLOADED', outcome: 'none' }]);
+  pair.follower.linkLost('l');
+  for (const bytes of [1, 2, 3]) pair.forward(write(bytes, bytes));
+  expect(pair.served).toEqual([]);
+  pair.isLinkFull = false;
+  pair.world.run(10);
+  expect(pair.served.map(({ frame }) => frame.kind === 'write' && frame.command.length)).toEqual([1, 2, 3]);
+});
+
+test('a member may relay only requests', () => {
+  const { leader } = new Pair();
+  const caller = { callerId: 1, principal: 'ada', tokenId: undefined, address: undefined };
+  const batch = { kind: 'relayRequests', ...caller, knowsSlots: true, knowsHealth: true } as const;
+  for (const message of [encodeClientFrames([{ kind: 'relay', requestId: 1 }]), Uint8Array.of(0xc1)])
+    expect(() => leader.receive('f', { ...batch, message })).toThrow(
+      expect.objectContaining({ code: 'PROTOCOL' }),
+    );
+});
