@@ -5,7 +5,7 @@ export { KvorumError, type ErrorCode, type KvorumErrorOptions, type Outcome } fr
 export type { BackupHeader } from '../backup/header.js';
 export type { Backup } from './backups/types.js';
 export { KvorumClient } from './client.js';
-export type { ClientClock } from './clock.js';
+export type { ClientClock } from './clock-types.js';
 export { connect } from './connect.js';
 export { Entry } from './entry.js';
 export { ConflictError } from './errors.js';
