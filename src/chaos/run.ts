@@ -31,7 +31,7 @@ import {
   type NodeWarning,
 } from './observer.js';
 import type { FinalInventory, OrderRecord } from './order-check.js';
-import type { ChaosPlan } from './plan.js';
+import { fatalFaults, type ChaosPlan } from './plan.js';
 import type { LockRecord } from './lock-check.js';
 import type { LeaseRecord } from './lease-check.js';
 import type { WatcherRecord } from './watch-check.js';
@@ -321,9 +321,20 @@ export class ChaosRun {
     return this.observer.disagreement();
   }
 
+  /**
+   * An external cluster may not serve HTTP, and must not get idempotency records. A request that is repeated
+   * across a restore may rightly be applied in both clusters, which one operation of a history cannot express.
+   */
+  private httpMode(): 'plain' | 'idempotent' | undefined {
+    const { control, plan } = this.options;
+    if (control === undefined) return undefined;
+    return plan.faults.some(({ kind }) => fatalFaults.includes(kind)) ? 'plain' : 'idempotent';
+  }
+
   private async startLoads(): Promise<void> {
     const { plan, loadIds, clients, keys, keyPrefix, nodes, links, tls, launchLoad } = this.options;
     const seeds = new Prng(plan.seed ^ 0x10ad);
+    const isPatient = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
       loadIds.map((id, index) => {
         const share = Math.floor(clients / loadIds.length) + (index < clients % loadIds.length ? 1 : 0);
@@ -335,7 +346,8 @@ export class ChaosRun {
           clients: share,
           endpoints: nodes.map((node) => links.addressSeenBy(id, node.id)),
           tls,
-          isPatient: plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates'),
+          isPatient,
+          http: isPatient ? undefined : this.httpMode(),
           seed: seeds.uint32(),
           clockBase: this.clock.baseText,
           pauseMs: (clients / operationsPerSecond) * 1_000,

@@ -175,7 +175,17 @@ function revisions({ operations }: ChaosEvidence): CheckOutcome {
   return fromFindings('revisions', checkByRevisions(operations), description);
 }
 
-function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosEvidence): CheckOutcome {
+/**
+ * The most revisions that the deletion of idempotency records may have created. It starts after an hour, and
+ * deletes each hour's records in batches of 1,000.
+ */
+function recordDeletionsMax({ operations, endNs }: ChaosEvidence): number {
+  const hours = Math.floor(endNs / 3.6e12);
+  return hours === 0 ? 0 : hours + Math.ceil(operations.length / 1_000);
+}
+
+function exactlyOnce(evidence: ChaosEvidence): CheckOutcome {
+  const { operations, orders, held, leased, finalRevision } = evidence;
   const name = 'exactly once';
   let acknowledged = operations.filter(isEffectiveWrite).length;
   let unknown = operations.filter(({ op, out }) => op !== 'get' && out.st === 'unknown').length;
@@ -191,7 +201,7 @@ function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosE
   const check = fromFindings(name, checkExactlyOnce(operations), description);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
-  if (others < 0 || others > unknown) {
+  if (others < 0 || others > unknown + recordDeletionsMax(evidence)) {
     const sum = `the final revision implies ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }

@@ -1,6 +1,6 @@
 // A load process: logical clients that write, read and delete a few hot keys through the public client
-// library, and record each request and response. Every written value is unique within the run. A write with
-// an unknown outcome is recorded as unknown, with the time of its error.
+// library or the HTTP API, and record each request and response. Every written value is unique within the run.
+// A write with an unknown outcome is recorded as unknown, with the time of its error.
 
 import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
@@ -13,6 +13,8 @@ import type { LeaseRecord } from '../lease-check.js';
 import type { OrderRecord } from '../order-check.js';
 import type { WatcherRecord } from '../watch-check.js';
 import type { LoadReport, LoadSettings } from './messages.js';
+import { HttpCaller } from './http-caller.js';
+import { HttpTransport } from './http-transport.js';
 import { LockHolder } from './lock-holder.js';
 import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
@@ -28,6 +30,8 @@ const longTimeoutsMs = [30_000];
 const reportIntervalMs = 100;
 /** The average pause between two operations of the process's shop client. */
 const shopPauseMs = 60;
+/** The pause before an HTTP caller repeats a request. */
+const httpBackOffMs = 100;
 
 type PendingOperation = Omit<HistoryOperation, 'c' | 'call' | 'ret' | 'out'>;
 
@@ -59,7 +63,11 @@ export class Load {
     const seeds = new Prng(seed);
     try {
       const names = Array.from({ length: clients }, (_, index) => `${id}.${index + 1}`);
-      const loops = names.map((name) => this.loop(client, name, new Prng(seeds.uint32())));
+      const loops = names.map((name, index) => {
+        const prng = new Prng(seeds.uint32());
+        const usesHttp = this.settings.http !== undefined && index % 4 === 1;
+        return usesHttp ? this.httpLoop(`${name}.http`, prng) : this.loop(client, name, prng);
+      });
       const shop = this.shop(client, new Prng(seeds.uint32()));
       const watching = this.watch(new Prng(seeds.uint32()));
       const holding = this.hold(new Prng(seeds.uint32()));
@@ -102,6 +110,31 @@ export class Load {
       key: () => this.drawKey(prng),
       perform: (operation, run) => this.perform(name, operation, run),
     });
+    await this.repeat(logical, prng);
+  }
+
+  private async httpLoop(name: string, prng: Prng): Promise<void> {
+    const { endpoints, tls, http } = this.settings;
+    const { signal } = this.stopping;
+    const transport = new HttpTransport(endpoints, tls, this.giveUp.signal);
+    const caller = new HttpCaller(name, prng, {
+      nodeCount: endpoints.length,
+      timeoutsMs: this.timeoutsMs,
+      idempotent: http === 'idempotent' ? 'puts' : 'none',
+      send: (node, request) => transport.send(node, request),
+      key: () => this.drawKey(prng),
+      nowNs: () => this.clock.nowNs(),
+      backOff: () => pause(httpBackOffMs, signal).then(() => !signal.aborted),
+      record: (operation) => this.operations.push(operation),
+    });
+    try {
+      await this.repeat(caller, prng);
+    } finally {
+      transport.close();
+    }
+  }
+
+  private async repeat(logical: { step(): Promise<void> }, prng: Prng): Promise<void> {
     const { signal } = this.stopping;
     while (!signal.aborted) {
       await logical.step();

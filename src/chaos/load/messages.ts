@@ -31,6 +31,8 @@ export interface LoadSettings {
   readonly pauseMs: number;
   /** Whether the load may compact history. True only if the run owns the cluster. */
   readonly compacts: boolean;
+  /** If set, a quarter of the clients use the HTTP API. With `idempotent` they repeat puts under one key. */
+  readonly http?: 'plain' | 'idempotent' | undefined;
 }
 
 export type LoadCommand =

@@ -1,0 +1,82 @@
+// Sends an HTTP caller's requests to the nodes, through the run's proxies and over kept-alive connections.
+
+import { Agent, request as plainRequest, type ClientRequest, type RequestOptions } from 'node:http';
+import { Agent as SecureAgent, request as secureRequest } from 'node:https';
+import { KvorumError } from '../../base/errors.js';
+import { tlsOf } from '../../client/arguments.js';
+import type { TlsOptions } from '../../client/index.js';
+import { readCredentials } from '../../client/links/tls-credentials.js';
+import type { HttpRequest, HttpResult } from './http-caller.js';
+
+/** How long after the node's own timeout a response is still awaited. */
+const graceMs = 1_000;
+
+export class HttpTransport {
+  private readonly endpoints: readonly string[];
+  private readonly tls: TlsOptions | undefined;
+  private readonly signal: AbortSignal;
+  private agent: Agent | undefined;
+
+  /** `signal` aborts the request in flight. */
+  constructor(endpoints: readonly string[], tls: TlsOptions | undefined, signal: AbortSignal) {
+    this.endpoints = endpoints;
+    this.tls = tls;
+    this.signal = signal;
+  }
+
+  async send(node: number, { method, query, headers, body, timeoutMs }: HttpRequest): Promise<HttpResult> {
+    const agent = (this.agent ??= await this.createAgent());
+    if (agent === undefined || this.signal.aborted) return 'unsent';
+    const options: RequestOptions = { method, headers, agent, signal: this.signal };
+    const target = `${this.endpoints[node]}/v1/kv?${query}`;
+    const request =
+      this.tls === undefined
+        ? plainRequest(`http://${target}`, options)
+        : secureRequest(`https://${target}`, options);
+    const timer = setTimeout(() => request.destroy(new Error('no response')), timeoutMs + graceMs);
+    const result = await resultOf(request.end(body), this.tls === undefined ? 'connect' : 'secureConnect');
+    clearTimeout(timer);
+    // The certificate files may have been replaced, so the next request reads them again.
+    if (typeof result === 'string') this.close();
+    return result;
+  }
+
+  close(): void {
+    this.agent?.destroy();
+    this.agent = undefined;
+  }
+
+  /** `undefined` while the certificate files are unusable, as in the middle of a rotation. */
+  private async createAgent(): Promise<Agent | undefined> {
+    if (this.tls === undefined) return new Agent({ keepAlive: true });
+    try {
+      const { context } = await readCredentials(tlsOf(this.tls));
+      // The chain is verified. The host name is a proxy's, so it is not.
+      const checkServerIdentity = (): undefined => undefined;
+      return new SecureAgent({ keepAlive: true, secureContext: context, checkServerIdentity });
+    } catch (error) {
+      if (KvorumError.is(error, 'CONFIG')) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** `opened` is the socket event before which no byte of the request can have left. */
+function resultOf(request: ClientRequest, opened: 'connect' | 'secureConnect'): Promise<HttpResult> {
+  return new Promise((resolve) => {
+    let failure: 'unsent' | 'lost' = 'unsent';
+    request.on('socket', (socket) => {
+      if (request.reusedSocket) failure = 'lost';
+      else socket.once(opened, () => (failure = 'lost'));
+    });
+    request.on('error', () => resolve(failure));
+    request.on('response', (response) => {
+      let body = '';
+      response.setEncoding('utf8').on('data', (text: string) => (body += text));
+      response.on('error', () => resolve('lost'));
+      response.on('end', () =>
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, body }),
+      );
+    });
+  });
+}
