@@ -117,6 +117,7 @@ describe('kvorum chaos', () => {
     const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
     expect(operations.filter(({ out: { st } }) => st === 'ok')).toHaveLength(printed.figures.ok);
     expect(checkLinearizability(operations)).toEqual({ result: 'linearizable' });
+    expect(operations.some(({ c }) => c.endsWith('.http'))).toBe(true);
     const plan = JSON.parse(readFileSync(join(out, 'plan.json'), 'utf8')) as ChaosPlan;
     expect(plan).toMatchObject({ seed: 12, version: 1 });
     const lines = linesOf(join(out, 'faults.jsonl')) as FaultLine[];

@@ -36,7 +36,6 @@ import {
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
-import type { RelayLinks, RelayState } from '../relay/outbox.js';
 import { Incarnations } from './incarnations.js';
 import {
   checkFirstProof,
@@ -57,6 +56,7 @@ import {
 } from './rejections.js';
 import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
+import type { RelayLinks, RelayState } from './relay-links.js';
 
 /** Limits how long a link can occupy a slot without authenticating. */
 export const handshakeTimeoutMs = 5_000;

@@ -12,7 +12,8 @@ import type { PongResponse } from '../../wire/clients/responses.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
 import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import { RelayOutbox, type RelayLinks } from './outbox.js';
+import type { RelayLinks } from '../peers/relay-links.js';
+import { RelayOutbox } from './outbox.js';
 
 export type RelayedRequest = RequestFrame | PingRequest;
 export type RelayedResponse = ResponseFrame | PongResponse;

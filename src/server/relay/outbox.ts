@@ -3,16 +3,7 @@
 
 import type { NodeId, Timers } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-
-/** `down`: a link to or from the peer is missing. `unsupported`: the peer runs a version without the relay. */
-export type RelayState = 'up' | 'down' | 'unsupported';
-
-/** The authenticated links between members. */
-export interface RelayLinks {
-  relayStateOf(peer: NodeId): RelayState;
-  /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
-  sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
-}
+import type { RelayLinks } from '../peers/relay-links.js';
 
 const linkBufferBytesMax = 1_048_576;
 /** No event signals that a peer's link has drained, so a blocked outbox polls. */

@@ -16,8 +16,9 @@ import {
 } from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
+import type { RelayLinks } from '../peers/relay-links.js';
 import type { RelayedResponse } from './forwarder.js';
-import { RelayOutbox, type RelayLinks } from './outbox.js';
+import { RelayOutbox } from './outbox.js';
 
 export interface ReceiverOptions {
   readonly links: RelayLinks;
