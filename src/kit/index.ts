@@ -15,6 +15,9 @@ export type {
   Service,
   ServiceRegistration,
 } from './service/types.js';
+export { TaskError } from './task/errors.js';
+export { once, type Once, type OnceOptions } from './task/once.js';
+export { task } from './task/task.js';
 export type {
   ConfirmContext,
   Handle,

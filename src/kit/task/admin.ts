@@ -1,0 +1,204 @@
+// Inspects, cancels, retries and discards tasks without their schemas, for handles, the CLI and the console.
+// This file has no Node imports.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import type { Entry } from '../../client/entry.js';
+import type { Step } from '../../client/transactions/types.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { Layout, parseTimedKey, taskStates } from './layout.js';
+import { locate, placeOf, statusOf, type Located, type Place, type TaskReader } from './locate.js';
+import { planRelease, toDelayed, toEnd, toReady, type Move } from './moves.js';
+import { encodeStored, noPayload, parseRecord } from './records.js';
+import type { TaskList, TaskState, TaskStatus } from './types.js';
+
+export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock'>;
+
+/** The number of tasks under each kind of key. Stuck sagas count as delayed, ready or running. */
+export type TaskCounts = Readonly<Record<Place['state'] | 'ended' | 'workers', number>>;
+
+/** A move, and whether it completes the call. A boolean is the result of a call that needs no move. */
+type Plan = boolean | (Move & { readonly isLast: boolean });
+
+/** How many records `list` reads at once. */
+const pageSize = 32;
+/** A call gives up after losing this many races with workers. */
+const racesMax = 100;
+
+export class TaskAdmin {
+  readonly #kv: TaskStore;
+  readonly #layout: Layout;
+
+  constructor(kv: TaskStore, prefix: string) {
+    this.#kv = kv;
+    this.#layout = new Layout(prefix);
+  }
+
+  async status(id: string): Promise<TaskStatus | undefined> {
+    const found = await locate(this.#kv, this.#layout, id);
+    return found && statusOf(id, found.record.header, found.place);
+  }
+
+  async counts(): Promise<TaskCounts> {
+    const names = ['ready', 'delayed', 'waiting', 'running', 'dead', 'ended', 'workers'] as const;
+    const count = async (name: keyof TaskCounts): Promise<[string, number]> => [
+      name,
+      await this.#kv.count({ prefix: this.#layout[name] }),
+    ];
+    return Object.fromEntries(await Promise.all(names.map(count))) as TaskCounts;
+  }
+
+  /** Throws INVALID_ARGUMENT for an unknown state. */
+  list(state: TaskState): TaskList {
+    if (!taskStates.includes(state)) {
+      const given = typeof state === 'string' ? JSON.stringify(state.slice(0, 80)) : typeof state;
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `state must be one of ${taskStates.join(', ')}, not ${given}`,
+      );
+    }
+    return {
+      [Symbol.asyncIterator]: () => this.#list(state),
+      all: async () => {
+        const all: TaskStatus[] = [];
+        for await (const status of this.#list(state)) all.push(status);
+        return all;
+      },
+    };
+  }
+
+  cancel(id: string): Promise<boolean> {
+    const layout = this.#layout;
+    const request = { put: layout.cancels + id, value: '' };
+    return this.#apply(id, async ({ record, place }) => {
+      if (place === undefined) return record.header.outcome === 'cancelled';
+      if (place.state === 'dead' || record.header.decision === 'confirm') return false;
+      if (place.state === 'running') return { compare: [], success: [request], isLast: true };
+      const hasJournal = (await this.#kv.get(layout.journalEntry(id, 0))) !== undefined;
+      if (!hasJournal) return this.#end(record, place, 'cancelled', [request]);
+      // Only a worker can undo the steps.
+      const hurry = place.state === 'delayed' ? [{ delete: place.key }, toReady(layout, place.ticket)] : [];
+      return { compare: [], success: [request, ...hurry], isLast: true };
+    });
+  }
+
+  retry(id: string): Promise<boolean> {
+    const layout = this.#layout;
+    const plan = ({ record, place }: Located): Plan => {
+      if (place === undefined || (place.state !== 'dead' && !place.isStuck)) return false;
+      if (place.state === 'delayed') {
+        return { compare: [], success: [{ delete: place.key }, toReady(layout, place.ticket)], isLast: true };
+      }
+      if (place.state !== 'dead') return true;
+      const { hash, key, createdMs, decision, round = 0 } = record.header;
+      const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round };
+      const { holdsKey, waitedAt } = place.ticket;
+      const success = [
+        { delete: place.key },
+        { put: layout.records + id, value: encodeStored(header, record.payload) },
+        toReady(layout, { id, key, holdsKey, waitedAt }),
+      ];
+      return { compare: [], success, isLast: true };
+    };
+    return this.#apply(id, plan, ({ record }) => record.header.outcome !== 'discarded');
+  }
+
+  discard(id: string): Promise<boolean> {
+    return this.#apply(
+      id,
+      ({ record, place }) =>
+        place?.state === 'dead' || place?.isStuck === true
+          ? this.#end(record, place, 'discarded', [])
+          : false,
+      ({ record }) => record.header.outcome === 'discarded',
+    );
+  }
+
+  /** `ifDeferred` are extra steps for the case that the task cannot end in one move. */
+  async #end(
+    record: Located['record'],
+    { state, key, ticket }: Place,
+    outcome: 'cancelled' | 'discarded',
+    ifDeferred: readonly Step[],
+  ): Promise<Plan> {
+    const layout = this.#layout;
+    const nowMs = Math.floor(this.#kv.clock.wallMs());
+    if (state === 'ready' && ticket.holdsKey === true) {
+      // The next waiter would enter the lane that this task leaves, and one transaction cannot both delete and
+      // stamp keys under one prefix. The task therefore leaves the lane first.
+      const success = [{ delete: key }, ...toDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
+      return { compare: [], success, isLast: false };
+    }
+    const release = await planRelease(this.#kv, layout, ticket);
+    const success: Step[] = [
+      { delete: key },
+      { delete: layout.cancels + ticket.id },
+      ...toEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
+      ...release.success,
+    ];
+    if (state === 'waiting') success.push({ increment: `${layout.keys}${ticket.key}`, by: -1 });
+    if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalOf(ticket.id) } });
+    return { compare: release.compare, success, isLast: true };
+  }
+
+  /**
+   * Plans and commits a move, and starts over if the task has moved or its record has changed meanwhile. After
+   * an unknown outcome, `showsEffect` says whether the task's state is one that the move would have led to.
+   */
+  async #apply(
+    id: string,
+    plan: (found: Located) => Plan | Promise<Plan>,
+    showsEffect: (found: Located) => boolean = () => false,
+  ): Promise<boolean> {
+    let isUncertain = false;
+    for (let races = 0; races < racesMax; races++) {
+      const found = await locate(this.#kv, this.#layout, id);
+      if (found === undefined) return false;
+      if (isUncertain && showsEffect(found)) return true;
+      const move = await plan(found);
+      if (typeof move === 'boolean' || found.place === undefined) return move === true;
+      const compare = [
+        { key: this.#layout.records + id, modRevision: found.recordRevision },
+        { key: found.place.key, modRevision: found.place.modRevision },
+        ...move.compare,
+      ];
+      const transaction = { compare, success: move.success };
+      const { response, isRepeat } = await sendUntilKnown(this.#kv, () => this.#kv.txn(transaction));
+      if (response.succeeded && move.isLast) return true;
+      isUncertain ||= isRepeat;
+    }
+    const message = `task ${this.#layout.prefix}${id} moved ${racesMax} times during the call; try again`;
+    throw new KvorumError('CONFLICT', message);
+  }
+
+  async *#list(state: TaskState): AsyncGenerator<TaskStatus> {
+    for (const source of sourcesOf(state)) {
+      let page: Entry[] = [];
+      for await (const entry of this.#kv.range({ prefix: this.#layout[source] })) {
+        if (page.push(entry) < pageSize) continue;
+        yield* await this.#describe(page, source, state);
+        page = [];
+      }
+      yield* await this.#describe(page, source, state);
+    }
+  }
+
+  async #describe(page: readonly Entry[], source: Source, state: TaskState): Promise<TaskStatus[]> {
+    const layout = this.#layout;
+    const describe = async (entry: Entry): Promise<TaskStatus[]> => {
+      const place = source === 'ended' ? undefined : await placeOf(this.#kv, layout, source, entry);
+      if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
+      const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
+      const record = await this.#kv.get(layout.records + id);
+      return record === undefined ? [] : [statusOf(id, parseRecord(record).header, place)];
+    };
+    return (await Promise.all(page.map(describe))).flat();
+  }
+}
+
+type Source = Place['state'] | 'ended';
+
+function sourcesOf(state: TaskState): readonly Source[] {
+  if (state === 'stuck') return ['delayed', 'ready', 'running'];
+  return state === 'succeeded' || state === 'cancelled' || state === 'discarded' ? ['ended'] : [state];
+}

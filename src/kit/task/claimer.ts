@@ -1,0 +1,172 @@
+// Chooses ready tasks for a worker's free slots, and claims them. Workers divide the lanes among themselves to
+// avoid races. That is only a preference: the compares of the claim decide who gets a task.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Step, StepResult, TransactionOutcome } from '../../client/transactions/types.js';
+import type { Claimed } from './claim.js';
+import { allLanes, Lanes, needsKey, type Queued } from './lanes.js';
+import { batchMax } from './moves.js';
+import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
+import type { Queue } from './settings.js';
+import type { Slots } from './slots.js';
+
+/** How long a worker's own lanes must be empty before it takes from others, whose owners usually are faster. */
+const stealDelayMs = 50;
+/** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
+const surveyIntervalMs = 1_000;
+
+export interface ClaimerHost {
+  readonly queue: Queue;
+  readonly workerId: string;
+  readonly slots: Slots;
+  readonly report: (error: unknown) => void;
+  readonly onClaimed: (claimed: Claimed, isAlone: boolean) => void;
+  /** Ends the worker's session, which returns any claim that the worker does not know of. */
+  readonly fail: (error: unknown) => void;
+}
+
+export class Claimer {
+  readonly lanes: Lanes;
+  readonly #host: ClaimerHost;
+  #ownLanes = allLanes;
+  #countMax = batchMax;
+  #idleSinceMs: number | undefined;
+  #surveyAtMs = 0;
+  /** The requests to cancel that arrive during a claim, which the claim itself may not have seen. */
+  #cancelled: Map<string, number> | undefined;
+
+  constructor(host: ClaimerHost) {
+    this.#host = host;
+    this.lanes = new Lanes(host.queue, host.report);
+  }
+
+  /** Sets this worker's position among the live workers. */
+  setRank(rank: number, workers: number): void {
+    const sharers = Math.min(workers, allLanes.length);
+    this.#ownLanes = allLanes.filter((lane) => lane % sharers === rank % sharers);
+  }
+
+  noteCancel(id: string, revision: number): void {
+    this.#cancelled?.set(id, revision);
+  }
+
+  /** Claims one batch. Returns how long to wait before the next call, or `undefined` to wait for an event. */
+  async claimNext(): Promise<number | undefined> {
+    const { slots, queue } = this.#host;
+    if (slots.free <= 0) return undefined;
+    const nowMs = queue.kv.clock.nowMs();
+    let lanes = this.#ownLanes;
+    if (this.lanes.mayHaveWork(lanes)) {
+      this.#idleSinceMs = undefined;
+      if (nowMs >= this.#surveyAtMs) [lanes, this.#surveyAtMs] = [allLanes, nowMs + surveyIntervalMs];
+    } else if (this.lanes.mayHaveWork(allLanes)) {
+      const waitMs = (this.#idleSinceMs ??= nowMs) + stealDelayMs - nowMs;
+      if (waitMs > 0) return waitMs;
+      lanes = allLanes;
+    } else {
+      this.#idleSinceMs = undefined;
+      return undefined;
+    }
+    await this.lanes.refill(lanes);
+    const batch = this.lanes.peek(lanes, Math.min(slots.free, this.#countMax));
+    const [first] = batch;
+    if (first === undefined) return 0;
+    const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
+    if (suspectAt === 0 && slots.active.size > 0) {
+      this.lanes.reread(first);
+      return surveyIntervalMs;
+    }
+    await this.#claim(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0);
+    return 0;
+  }
+
+  /** A task that may have killed its workers runs alone, before its neighbors have used up their attempts. */
+  #mustRunAlone({ deaths = 0 }: Ticket): boolean {
+    return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
+  }
+
+  async #claim(batch: readonly Queued[], isAlone: boolean): Promise<void> {
+    const { queue, workerId, fail } = this.#host;
+    const cancelled = (this.#cancelled = new Map<string, number>());
+    try {
+      const { succeeded, results, revision } = await queue.kv.txn({
+        compare: [{ key: queue.layout.workers + workerId, exists: true }],
+        success: batch.map((entry) => this.#stepOf(entry)),
+      });
+      if (!succeeded) return fail(new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease'));
+      this.#countMax = Math.min(batchMax, this.#countMax + 1);
+      const lost = batch.filter((entry, at) => {
+        this.lanes.remove(entry);
+        const outcome = results[at]?.transaction;
+        if (outcome?.succeeded !== true) return !wasParked(outcome);
+        const claimed = this.#claimedOf(entry.ticket, outcome.results, revision);
+        const isCancelled = claimed.isCancelled || (cancelled.get(entry.ticket.id) ?? 0) > revision;
+        this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
+        return false;
+      });
+      for (const entry of lost) this.lanes.reread(entry);
+      if (lost.length > 0) this.#idleSinceMs = undefined;
+    } catch (error) {
+      if (!KvorumError.is(error) || error.outcome !== 'none') return fail(error);
+      // The inputs of the batch exceed what one transaction may read.
+      if (error.code !== 'TOO_LARGE' || batch.length === 1) throw error;
+      this.#countMax = batch.length >> 1;
+    } finally {
+      this.#cancelled = undefined;
+    }
+  }
+
+  /** Claims the entry if it is still in its lane. If its ordering key is taken, it waits for the key instead. */
+  #stepOf({ key, ticket }: Queued): Step {
+    const { queue, workerId } = this.#host;
+    const { layout } = queue;
+    const isQueued = { key, exists: true };
+    const claim = [
+      { get: layout.records + ticket.id },
+      { get: layout.cancels + ticket.id },
+      { delete: key },
+      {
+        put: layout.running + ticket.id,
+        value: encodeTicket({ ...claimedTicket(ticket), worker: workerId }),
+      },
+    ];
+    if (!needsKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
+    const counter = layout.keys + ticket.key;
+    const park = [
+      { delete: key },
+      { putStamped: layout.waitersOf(ticket.key), value: encodeTicket(ticket) },
+      { increment: counter },
+    ];
+    return {
+      transaction: {
+        compare: [isQueued, { key: counter, exists: false }],
+        success: [...claim, { put: counter, value: '1' }],
+        failure: [{ transaction: { compare: [isQueued], success: park } }],
+      },
+    };
+  }
+
+  #claimedOf(ticket: Ticket, [record, cancel]: readonly StepResult[], revision: number): Claimed {
+    const claimed = { ticket: claimedTicket(ticket), revision, isCancelled: cancel?.entry !== undefined };
+    const keyText = this.#host.queue.layout.records + ticket.id;
+    try {
+      return { ...claimed, record: parseRecord(record?.entry ?? { keyText, value: noPayload }) };
+    } catch (corruption) {
+      const header = { hash: '', key: ticket.key, createdMs: 0 };
+      return { ...claimed, record: { header, payload: noPayload }, corruption };
+    }
+  }
+}
+
+/** The attempt is counted at the claim, so a task that kills its process runs out of attempts too. */
+function claimedTicket(ticket: Ticket): Claimed['ticket'] {
+  return {
+    ...ticket,
+    attempt: (ticket.attempt ?? 0) + 1,
+    holdsKey: ticket.key === undefined ? undefined : true,
+  };
+}
+
+function wasParked(outcome: TransactionOutcome | undefined): boolean {
+  return outcome?.results[0]?.transaction?.succeeded === true;
+}

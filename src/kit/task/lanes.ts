@@ -1,0 +1,130 @@
+// A worker's view of the ready tasks: a cursor and one buffered page for each lane. A cursor only moves forward
+// past entries that have left the lane, so no read crosses the keys that earlier claims deleted.
+
+import { endOf, laneCount, stampDigits } from './layout.js';
+import { batchMax } from './moves.js';
+import { parseTicket, type Ticket } from './records.js';
+import type { Queue } from './settings.js';
+
+const pageSize = 64;
+
+interface Lane {
+  readonly prefix: string;
+  /** The first key that has not been read. */
+  from: string;
+  buffer: Queued[];
+  /** The lane may have entries from `from` on. */
+  mayHaveMore: boolean;
+}
+
+/** A ready task. */
+export interface Queued {
+  readonly key: string;
+  readonly stamp: string;
+  readonly ticket: Ticket;
+  readonly lane: Lane;
+}
+
+export const allLanes: readonly number[] = Array.from({ length: laneCount }, (_, index) => index);
+
+/** Whether claiming the task means taking its ordering key, or waiting for it. */
+export function needsKey(ticket: Ticket): ticket is Ticket & { readonly key: string } {
+  return ticket.key !== undefined && ticket.holdsKey !== true;
+}
+
+export class Lanes {
+  readonly #queue: Queue;
+  readonly #report: (error: unknown) => void;
+  readonly #lanes: readonly Lane[];
+
+  constructor(queue: Queue, report: (error: unknown) => void) {
+    this.#queue = queue;
+    this.#report = report;
+    this.#lanes = allLanes.map((index) => {
+      const prefix = queue.layout.lane(index);
+      return { prefix, from: prefix, buffer: [], mayHaveMore: true };
+    });
+  }
+
+  /** Notes that a key was added to a lane or, without a key, that any may have been. */
+  noteAdded(key?: string): void {
+    for (const lane of this.#lanes) {
+      if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.from)) lane.mayHaveMore = true;
+    }
+  }
+
+  mayHaveWork(indexes: readonly number[]): boolean {
+    return this.#select(indexes).some(({ buffer, mayHaveMore }) => buffer.length > 0 || mayHaveMore);
+  }
+
+  /** Reads the next page of each given lane whose buffer is empty. */
+  async refill(indexes: readonly number[]): Promise<void> {
+    const empty = this.#select(indexes).filter(
+      ({ buffer, mayHaveMore }) => buffer.length === 0 && mayHaveMore,
+    );
+    for (const read of await Promise.allSettled(empty.map((lane) => this.#read(lane)))) {
+      if (read.status === 'rejected') throw read.reason;
+    }
+  }
+
+  /**
+   * The oldest buffered entries that one transaction can claim. Its compares do not see its own writes, so it
+   * takes only the first entry of each ordering key.
+   */
+  peek(indexes: readonly number[], countMax: number): Queued[] {
+    const entries = this.#select(indexes).flatMap(({ buffer }) => buffer.slice(0, countMax));
+    entries.sort((a, b) => (a.stamp < b.stamp ? -1 : 1));
+    const [batch, keys]: [Queued[], Set<string>] = [[], new Set()];
+    for (const entry of entries) {
+      // An entry that needs its key uses a second nested transaction.
+      const nested = batch.length + keys.size + (needsKey(entry.ticket) ? 2 : 1);
+      if (batch.length >= countMax || nested > batchMax) break;
+      if (needsKey(entry.ticket)) {
+        if (keys.has(entry.ticket.key)) continue;
+        keys.add(entry.ticket.key);
+      }
+      batch.push(entry);
+    }
+    return batch;
+  }
+
+  /** Forgets an entry that has left its lane. */
+  remove(entry: Queued): void {
+    const at = entry.lane.buffer.indexOf(entry);
+    if (at >= 0) entry.lane.buffer.splice(at, 1);
+  }
+
+  /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
+  reread({ lane }: Queued): void {
+    const [first] = lane.buffer;
+    if (first === undefined) return;
+    lane.from = first.key;
+    lane.buffer = [];
+    lane.mayHaveMore = true;
+  }
+
+  #select(indexes: readonly number[]): Lane[] {
+    return this.#lanes.filter((_, index) => indexes.includes(index));
+  }
+
+  async #read(lane: Lane): Promise<void> {
+    lane.mayHaveMore = false;
+    const range = this.#queue.kv.range({ start: lane.from, end: endOf(lane.prefix), limit: pageSize });
+    const entries = await range.all().catch((error: unknown) => {
+      lane.mayHaveMore = true;
+      throw error;
+    });
+    lane.mayHaveMore ||= entries.length === pageSize;
+    for (const entry of entries) {
+      const key = entry.keyText;
+      try {
+        lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket: parseTicket(entry), lane });
+      } catch (error) {
+        this.#report(error);
+      }
+      // A foreign key may sort after stamps that are still to come, so the cursor passes it only to reach the
+      // next page.
+      if (lane.buffer.at(-1)?.key === key || entries.length === pageSize) lane.from = `${key}\0`;
+    }
+  }
+}

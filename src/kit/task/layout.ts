@@ -1,0 +1,108 @@
+// The keys of a task queue below its prefix. This file has no Node imports, so a browser can use it.
+//
+//   t/<id>               the record: input, and later the decision, result or error
+//   q/<lane>/<stamp>     ready
+//   at/<time><id>        delayed
+//   kw/<key>\0<stamp>    waiting for its ordering key
+//   run/<id>             claimed
+//   dead/<id>            dead letter
+//   x/<time><id>         ended; deleted with the record after `keepMs`
+//   j/<id>\0<n>          the journal of a saga
+//   cancel/<id>          a request to cancel
+//   k/<key>              the number of tasks that hold or wait for an ordering key
+//   w/<worker>           a live worker; the only key with a lease
+//
+// A task is under exactly one of the six keys from q/ to x/. It moves by a transaction that compares the key
+// that it leaves.
+
+import { Hash64 } from '../../base/hash.js';
+import type { TaskState } from './types.js';
+
+export const taskStates: readonly TaskState[] = [
+  'ready',
+  'delayed',
+  'waiting',
+  'running',
+  'stuck',
+  'dead',
+  'succeeded',
+  'cancelled',
+  'discarded',
+];
+
+export const laneCount = 16;
+export const stampDigits = 20;
+const timeDigits = 12;
+export const timeMsMax = 16 ** timeDigits - 1;
+
+const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
+
+/** The smallest stamp of a revision. */
+export function firstStampOf(revision: number): string {
+  return hex(revision, stampDigits - 4).padEnd(stampDigits, '0');
+}
+
+/** The exclusive end of the keys below a prefix that ends in an ASCII character. */
+export function endOf(prefix: string): string {
+  return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+}
+
+/** The key `<directory><time><id>` of a delayed or ended task. */
+export function timedKey(directory: string, timeMs: number, id = ''): string {
+  return directory + hex(Math.min(Math.max(0, Math.floor(timeMs)), timeMsMax), timeDigits) + id;
+}
+
+export function parseTimedKey(directory: string, key: string): { timeMs: number; id: string } {
+  const idAt = directory.length + timeDigits;
+  return { timeMs: parseInt(key.slice(directory.length, idAt), 16) || 0, id: key.slice(idAt) };
+}
+
+/** The fields are directories: an id, key or worker id completes them. */
+export class Layout {
+  readonly prefix: string;
+  readonly records: string;
+  readonly ready: string;
+  readonly delayed: string;
+  readonly waiting: string;
+  readonly running: string;
+  readonly dead: string;
+  readonly ended: string;
+  readonly cancels: string;
+  readonly keys: string;
+  readonly workers: string;
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.records = `${prefix}t/`;
+    this.ready = `${prefix}q/`;
+    this.delayed = `${prefix}at/`;
+    this.waiting = `${prefix}kw/`;
+    this.running = `${prefix}run/`;
+    this.dead = `${prefix}dead/`;
+    this.ended = `${prefix}x/`;
+    this.cancels = `${prefix}cancel/`;
+    this.keys = `${prefix}k/`;
+    this.workers = `${prefix}w/`;
+  }
+
+  lane(index: number): string {
+    return `${this.ready}${hex(index, 1)}/`;
+  }
+
+  /** All tasks with one ordering key share a lane, which keeps them in order. */
+  laneOf({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
+    return this.lane(new Hash64().text(key ?? id).lowWord() & (laneCount - 1));
+  }
+
+  waitersOf(key: string): string {
+    return `${this.waiting}${key}\0`;
+  }
+
+  journalOf(id: string): string {
+    return `${this.prefix}j/${id}\0`;
+  }
+
+  journalEntry(id: string, index: number): string {
+    return this.journalOf(id) + hex(index, 4);
+  }
+}

@@ -1,0 +1,103 @@
+// Finds a task from its id, and describes its state. This file has no Node imports.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import type { Entry } from '../../client/entry.js';
+import { endOf, firstStampOf, timedKey, type Layout } from './layout.js';
+import { parseRecord, parseTicket, type Stored, type TaskRecord, type Ticket } from './records.js';
+import type { TaskStatus } from './types.js';
+
+export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
+
+/** The key that a task is under. */
+export interface Place {
+  readonly state: 'ready' | 'delayed' | 'waiting' | 'running' | 'dead';
+  readonly key: string;
+  readonly modRevision: number;
+  readonly ticket: Ticket;
+  readonly isStuck: boolean;
+}
+
+export interface Located {
+  readonly record: Stored<TaskRecord>;
+  readonly recordRevision: number;
+  /** `undefined` once the task has ended. */
+  readonly place: Place | undefined;
+}
+
+/** Reads the record and the place at one revision. Returns `undefined` for an unknown id. */
+export async function locate(kv: TaskReader, layout: Layout, id: string): Promise<Located | undefined> {
+  const { entry, revision } = await kv.getWithRevision(layout.records + id);
+  if (entry === undefined) return undefined;
+  const record = parseRecord(entry);
+  const { outcome, dueMs, key } = record.header;
+  const found = { record, recordRevision: entry.modRevision };
+  if (outcome !== undefined && outcome !== 'dead') return { ...found, place: undefined };
+  const named: [Place['state'], string][] = [
+    outcome === 'dead' ? ['dead', layout.dead + id] : ['running', layout.running + id],
+  ];
+  if (dueMs !== undefined) named.push(['delayed', timedKey(layout.delayed, dueMs, id)]);
+  for (const [state, name] of named) {
+    const held = await kv.get(name, { revision });
+    if (held !== undefined) return { ...found, place: await placeOf(kv, layout, state, held) };
+  }
+  for (const [state, start, end] of spansOf(layout, id, key, entry.modRevision)) {
+    for await (const held of kv.range({ start, end, revision })) {
+      if (parseTicket(held).id === id) return { ...found, place: await placeOf(kv, layout, state, held) };
+    }
+  }
+  const message = `task ${layout.prefix}${id} has a record but is in no queue; keys below its prefix were deleted or only partly copied`;
+  throw new KvorumError('INVALID_VALUE', message, { details: { key: entry.keyText } });
+}
+
+/**
+ * Where to search for a task under a stamped key, most likely first. A task that has not moved since its record
+ * was written has that revision in its stamp, unless a restore has renumbered the record.
+ */
+function spansOf(
+  layout: Layout,
+  id: string,
+  key: string | undefined,
+  revision: number,
+): [Place['state'], string, string][] {
+  const lane = layout.laneOf({ id, key });
+  const [written, later] = [lane + firstStampOf(revision), lane + firstStampOf(revision + 1)];
+  const waiters = key === undefined ? [] : [layout.waitersOf(key)];
+  return [
+    ['ready', written, later],
+    ...waiters.map((start): [Place['state'], string, string] => ['waiting', start, endOf(start)]),
+    ['ready', later, endOf(lane)],
+    ['ready', lane, written],
+  ];
+}
+
+export async function placeOf(
+  kv: TaskReader,
+  layout: Layout,
+  state: Place['state'],
+  entry: Entry,
+): Promise<Place> {
+  const ticket = parseTicket(entry);
+  const { id, stuckAt } = ticket;
+  const isStuck = stuckAt !== undefined && (await kv.get(layout.journalEntry(id, stuckAt))) === undefined;
+  return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
+}
+
+export function statusOf(id: string, record: TaskRecord, place: Place | undefined): TaskStatus {
+  const { key, createdMs, endedMs, decision, error } = record;
+  const optional = {
+    key,
+    dueMs: place?.state === 'delayed' ? record.dueMs : undefined,
+    endedMs,
+    worker: place?.ticket.worker,
+    decision,
+    error,
+  };
+  return {
+    id,
+    state: place?.isStuck === true ? 'stuck' : (place?.state ?? record.outcome ?? 'ready'),
+    attempts: place?.ticket.attempt ?? record.attempts ?? 0,
+    createdMs,
+    ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
+  };
+}

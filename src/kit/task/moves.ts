@@ -1,0 +1,100 @@
+// The steps that put a task under its next key, shared by workers and by handles. The caller adds the compare
+// and the deletion of the key that the task leaves. This file has no Node imports.
+
+import type { Kvorum } from '../../client/api.js';
+import type { CompareOptions, PutStampedStep, PutStep, Step } from '../../client/transactions/types.js';
+import { endOf, stampDigits, timedKey, type Layout } from './layout.js';
+import {
+  encodeStored,
+  encodeTicket,
+  parseTicket,
+  type Outcome,
+  type Stored,
+  type TaskRecord,
+  type Ticket,
+} from './records.js';
+
+/** A transaction may have 64 nested ones. Batches of moves use one for each task. */
+export const batchMax = 63;
+
+export interface Move {
+  readonly compare: readonly CompareOptions[];
+  readonly success: readonly Step[];
+}
+
+export function toReady(layout: Layout, ticket: Ticket): PutStampedStep {
+  return { putStamped: layout.laneOf(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
+}
+
+/** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
+export function toDelayed(
+  layout: Layout,
+  ticket: Ticket,
+  { header, payload }: Stored<TaskRecord>,
+  dueMs: number,
+): PutStep[] {
+  return [
+    { put: layout.records + ticket.id, value: encodeStored({ ...header, dueMs }, payload) },
+    {
+      put: timedKey(layout.delayed, dueMs, ticket.id),
+      value: encodeTicket({ ...ticket, worker: undefined }),
+    },
+  ];
+}
+
+/** Ends a task, or makes it a dead letter. Does not release its ordering key. */
+export function toEnd(
+  layout: Layout,
+  ticket: Ticket,
+  { header, payload }: Stored<TaskRecord>,
+  outcome: Outcome,
+  endedMs: number,
+): PutStep[] {
+  const { id, attempt: attempts } = ticket;
+  const record = encodeStored({ ...header, dueMs: undefined, outcome, endedMs, attempts }, payload);
+  const place =
+    outcome === 'dead'
+      ? { put: layout.dead + id, value: encodeTicket({ ...ticket, worker: undefined, stuckAt: undefined }) }
+      : { put: timedKey(layout.ended, endedMs, id), value: outcome };
+  return [{ put: layout.records + id, value: record }, place];
+}
+
+export interface Release extends Move {
+  /** Identifies the state that the compare expects. */
+  readonly basis: string;
+}
+
+/** Releases the ticket's ordering key without a read, on the assumption that no task waits for it. */
+export function releaseUnwanted(layout: Layout, { key, holdsKey }: Ticket): Release {
+  if (key === undefined || holdsKey !== true) return { compare: [], success: [], basis: '' };
+  const counter = layout.keys + key;
+  return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], basis: '' };
+}
+
+/**
+ * Releases the ticket's ordering key, or hands it to the first waiter. Tasks that start to wait meanwhile sort
+ * after that waiter, so they do not invalidate the move.
+ */
+export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticket: Ticket): Promise<Release> {
+  const { key, holdsKey, waitedAt = '' } = ticket;
+  if (key === undefined || holdsKey !== true) return releaseUnwanted(layout, ticket);
+  const [counter, waiters] = [layout.keys + key, layout.waitersOf(key)];
+  const { results } = await kv.txn({
+    success: [{ get: counter }, { range: { start: waiters + waitedAt, end: endOf(waiters), limit: 1 } }],
+  });
+  const waiter = results[1]?.entries?.[0];
+  if (waiter === undefined) {
+    const modRevision = results[0]?.entry?.modRevision ?? 0;
+    return {
+      compare: [{ key: counter, modRevision }],
+      success: [{ delete: counter }],
+      basis: `${modRevision}`,
+    };
+  }
+  const next = { ...parseTicket(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-stampDigits) };
+  return {
+    compare: [{ key: waiter.keyText, exists: true }],
+    success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, toReady(layout, next)],
+    basis: waiter.keyText,
+  };
+}

@@ -1,0 +1,35 @@
+// A watch that only wakes its reader. The data are read from the keys, so a gap in history needs no replay.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import type { WatchEvent } from '../../client/watch/types.js';
+
+export interface Notifications {
+  readonly prefixes: readonly string[];
+  readonly filter?: 'puts';
+  /** Called once the watch has started, and after every gap: any key may have changed before. */
+  readonly onStart: () => void;
+  readonly onEvent: (event: WatchEvent) => void;
+}
+
+/** Runs until `signal` aborts. Fails as a watch does, and with CLOSED when the client is closed. */
+export async function watchKeys(kv: Kvorum, wanted: Notifications, signal: AbortSignal): Promise<void> {
+  const ranges = wanted.prefixes.map((prefix) => ({ prefix }));
+  try {
+    for (let hasGap = true; hasGap;) {
+      hasGap = false;
+      const watch = kv.watch({ ranges, filter: wanted.filter, keysOnly: true, signal });
+      await watch.started;
+      wanted.onStart();
+      for await (const { kind, events } of watch) {
+        // A resync would list the whole queue, so a new watch is cheaper.
+        hasGap = kind === 'resync';
+        if (hasGap) break;
+        for (const event of events) wanted.onEvent(event);
+      }
+    }
+    throw new KvorumError('CLOSED', 'the client was closed');
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}

@@ -1,0 +1,114 @@
+// `once`: idempotency keys. It stores the records of ended tasks, without a queue.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import type { TransactOptions } from '../../client/options.js';
+import type { TransactionFunction, TransactionScope } from '../../client/transactions/types.js';
+import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
+import { checkClient } from '../common/client-check.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { fingerprint } from '../common/ids.js';
+import { kitLimits } from '../common/limits.js';
+import { schemaless } from '../common/values.js';
+import { Layout } from './layout.js';
+import { toEnd } from './moves.js';
+import { parseRecord } from './records.js';
+import { expiredKeyOf, Sweeper } from './sweeper.js';
+
+/** The options of `once`. */
+export interface OnceOptions {
+  /** How long an id and its result are remembered. At least 600,000; default one day. */
+  readonly keepMs?: number | undefined;
+}
+
+/**
+ * Runs `fn` as a transaction and records its result under `id`, or returns the result that is recorded. A
+ * result is any value of up to 512 KiB that JSON or MessagePack can hold.
+ *
+ * Fails with CONFLICT if `id` was used with other `input`, and as `transact` does. If `fn` throws, nothing is
+ * recorded. After the outcome `unknown`, call it again with the same id.
+ */
+export type Once = <Result>(
+  id: string,
+  input: unknown,
+  fn: TransactionFunction<Result>,
+  options?: TransactOptions,
+) => Promise<Result>;
+
+/**
+ * Returns a function that applies a transaction once per id. Its records are stored under `prefix`, and later
+ * calls delete the expired ones. Prefix an id that a caller supplies with that caller's identity, or one caller
+ * could read another's result. Effects outside the store need a task.
+ *
+ * Sends no request. Throws INVALID_ARGUMENT or TOO_LARGE.
+ *
+ * @example
+ * ```ts
+ * import { once } from 'kvorum/kit';
+ *
+ * const deposit = once(kv, 'requests/');
+ * await deposit('ada/request-7', { amount: 50 }, (tx) => tx.increment('balances/ada', 50));
+ * ```
+ */
+export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Once {
+  checkClient(kv, 'once');
+  const layout = new Layout(checkPrefix(prefix));
+  const keepMs = checkKeepMs(checkOptions(options, 'once', ['keepMs']).keepMs ?? kitLimits.keepMsDefault);
+  const sweepIfDue = backgroundSweeps(kv, new Sweeper(kv, layout, keepMs));
+
+  async function apply(
+    tx: TransactionScope,
+    id: string,
+    hash: string,
+    fn: TransactionFunction<unknown>,
+  ): Promise<Uint8Array> {
+    const entry = await tx.get(layout.records + id);
+    if (entry !== undefined) {
+      const { header, payload } = parseRecord(entry);
+      const expiredKey = expiredKeyOf(layout, id, header, kv.clock.wallMs() - keepMs);
+      if (expiredKey !== undefined) tx.delete(expiredKey);
+      else if (header.hash === hash) return payload;
+      else {
+        const message = `once: the id ${layout.prefix}${id} was used with other input; use a new id for a new request`;
+        throw new KvorumError('CONFLICT', message, { details: { id } });
+      }
+    }
+    const payload = schemaless.encode('the result of once', layout.prefix + id, await fn(tx));
+    const nowMs = Math.floor(kv.clock.wallMs());
+    const record = { header: { hash, createdMs: nowMs }, payload };
+    for (const { put, value } of toEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
+    return payload;
+  }
+
+  return async <Result>(
+    id: string,
+    input: unknown,
+    fn: TransactionFunction<Result>,
+    given?: TransactOptions,
+  ) => {
+    checkName(id, 'id');
+    checkFunction(fn, 'the third argument of once');
+    const hash = fingerprint(input);
+    // A repeat reads the record again, and its commit compares it.
+    const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
+    const { response } = await sendUntilKnown(kv, send, given?.signal);
+    sweepIfDue();
+    return schemaless.decode(layout.records + id, response) as Result;
+  };
+}
+
+/** Returns a function that sweeps in the background, unless a sweep is running or not yet due. */
+function backgroundSweeps(kv: Kvorum, sweeper: Sweeper): () => void {
+  let dueMs = 0;
+  const sweep = async (): Promise<void> => {
+    let waitMs = 0;
+    // A failed sweep loses nothing: a later call repeats it.
+    while (waitMs === 0) waitMs = await sweeper.sweep().catch(() => 10_000);
+    dueMs = kv.clock.nowMs() + waitMs;
+  };
+  return () => {
+    if (kv.clock.nowMs() < dueMs) return;
+    dueMs = Infinity;
+    void sweep();
+  };
+}

@@ -1,0 +1,117 @@
+// The values that a task queue stores. Each is a line of JSON, which a newline and a payload may follow. This
+// file has no Node imports, so a browser can use it.
+
+import { KvorumError } from '../../base/errors.js';
+import type { ErrorRecord } from '../common/errors.js';
+
+/** The value of the one key that a task is under until it ends. It travels with the task. */
+export interface Ticket {
+  readonly id: string;
+  readonly key?: string | undefined;
+  /** The task holds its ordering key, from its first claim until it ends. */
+  readonly holdsKey?: boolean | undefined;
+  /** The stamp under which it waited for its key. Later waiters have greater stamps. */
+  readonly waitedAt?: string | undefined;
+  /** The claims that count as attempts. */
+  readonly attempt?: number | undefined;
+  /** How often its worker died. */
+  readonly deaths?: number | undefined;
+  /** Its last claim ended in the worker's death. */
+  readonly isOrphan?: boolean | undefined;
+  /** It has been claimed before, so it may have a journal. */
+  readonly isResumed?: boolean | undefined;
+  /** The length of its journal when it got stuck. It is stuck until the journal grows. */
+  readonly stuckAt?: number | undefined;
+  readonly worker?: string | undefined;
+}
+
+export type Outcome = 'succeeded' | 'cancelled' | 'discarded' | 'dead';
+
+/** The payload is the input; after success it is the result, and after the other ends it is empty. */
+export interface TaskRecord {
+  /** The fingerprint of the input. */
+  readonly hash: string;
+  readonly key?: string | undefined;
+  readonly createdMs: number;
+  /** The time in the key under which it was last delayed. */
+  readonly dueMs?: number | undefined;
+  /** How often it was retried after it had been undone. */
+  readonly round?: number | undefined;
+  readonly decision?: 'confirm' | 'undo' | undefined;
+  readonly error?: ErrorRecord | undefined;
+  readonly outcome?: Outcome | undefined;
+  readonly endedMs?: number | undefined;
+  readonly attempts?: number | undefined;
+}
+
+/**
+ * - `begin`: the first step is about to run, so a failure from here on must be undone.
+ * - `run`: a step has finished. The payload is its result.
+ * - `decision`: written with the record's decision. The payload is the handler's result or error.
+ * - `undo`, `confirm`: that function of a step has finished.
+ */
+export interface JournalEntry {
+  readonly kind: 'begin' | 'run' | 'decision' | 'undo' | 'confirm';
+  readonly step?: number | undefined;
+  readonly name?: string | undefined;
+  /** The ticket's `attempt` from which the attempts of the next step count. */
+  readonly attempt: number;
+}
+
+export interface Stored<Header> {
+  readonly header: Header;
+  readonly payload: Uint8Array;
+}
+
+/** The part of an entry that the parsers need. */
+export interface StoredEntry {
+  readonly keyText: string;
+  readonly value: Uint8Array;
+}
+
+export const noPayload: Uint8Array = new Uint8Array(0);
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const newline = 10;
+
+export function encodeTicket(ticket: Ticket): string {
+  return JSON.stringify(ticket);
+}
+
+export function encodeStored(header: TaskRecord | JournalEntry, payload: Uint8Array): string | Uint8Array {
+  const json = JSON.stringify(header);
+  if (payload.length === 0) return json;
+  const head = encoder.encode(`${json}\n`);
+  const bytes = new Uint8Array(head.length + payload.length);
+  bytes.set(head);
+  bytes.set(payload, head.length);
+  return bytes;
+}
+
+/** This and the other parsers throw INVALID_VALUE. */
+export function parseTicket(entry: StoredEntry): Ticket {
+  return parse<Ticket>(entry, 'id').header;
+}
+
+export function parseRecord(entry: StoredEntry): Stored<TaskRecord> {
+  return parse(entry, 'hash');
+}
+
+export function parseJournalEntry(entry: StoredEntry): Stored<JournalEntry> {
+  return parse(entry, 'kind');
+}
+
+function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): Stored<Header> {
+  const end = value.indexOf(newline);
+  let cause: unknown;
+  try {
+    const header = JSON.parse(decoder.decode(end < 0 ? value : value.subarray(0, end))) as Header;
+    const payload = end < 0 ? noPayload : value.subarray(end + 1);
+    if (typeof header[textField] === 'string') return { header, payload };
+  } catch (error) {
+    cause = error;
+  }
+  const message = `the value of ${JSON.stringify(keyText)} was not written by a task; keep other data out of a task's prefix`;
+  throw new KvorumError('INVALID_VALUE', message, { details: { key: keyText }, cause });
+}

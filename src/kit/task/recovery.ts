@@ -1,0 +1,31 @@
+// Returns the claims of dead workers to their lanes. Any worker may do this at any time: each move compares the
+// claim, and a worker id is never used again, so an owner that is gone stays gone.
+
+import type { Step } from '../../client/transactions/types.js';
+import { batchMax, toReady } from './moves.js';
+import { parseTicket, type Ticket } from './records.js';
+import type { Queue } from './settings.js';
+
+export async function requeueOrphans({ kv, layout }: Queue, report: (error: unknown) => void): Promise<void> {
+  const claims = await kv.range({ prefix: layout.running }).all();
+  // Read after the claims, so that the owner of each is listed if it is alive.
+  const workers = await kv.range({ prefix: layout.workers, keysOnly: true }).all();
+  const alive = new Set(workers.map(({ keyText }) => keyText));
+  const steps: Step[] = [];
+  for (const claim of claims) {
+    let ticket: Ticket;
+    try {
+      ticket = parseTicket(claim);
+    } catch (error) {
+      report(error);
+      continue;
+    }
+    const { worker = '', deaths = 0 } = ticket;
+    if (alive.has(layout.workers + worker)) continue;
+    const orphan = { ...ticket, deaths: deaths + 1, isOrphan: true, isResumed: true };
+    const compare = [{ key: claim.keyText, modRevision: claim.modRevision }];
+    steps.push({ transaction: { compare, success: [{ delete: claim.keyText }, toReady(layout, orphan)] } });
+  }
+  for (let at = 0; at < steps.length; at += batchMax)
+    await kv.txn({ success: steps.slice(at, at + batchMax) });
+}

@@ -1,0 +1,117 @@
+// Waits for tasks to end. All waiters of one queue share a watch, which exists only while there are waiters.
+
+import { KvorumError } from '../../base/errors.js';
+import { signalOf, timeoutOf } from '../../client/arguments.js';
+import type { CallOptions } from '../../client/options.js';
+import { WaitScope } from '../../client/wait-scope.js';
+import { checkOptions } from '../common/arguments.js';
+import { isTransient } from '../common/commit.js';
+import { Wakeup } from '../common/wakeup.js';
+import { TaskError } from './errors.js';
+import { parseTimedKey } from './layout.js';
+import { watchKeys } from './notifications.js';
+import { parseRecord } from './records.js';
+import type { Queue } from './settings.js';
+
+interface Waiter {
+  readonly wakeup: Wakeup;
+  readonly scope: WaitScope;
+}
+
+const retryDelayMs = 500;
+
+export class Results {
+  readonly #queue: Queue;
+  readonly #waiters = new Map<string, Set<Waiter>>();
+  #watch: AbortController | undefined;
+
+  constructor(queue: Queue) {
+    this.#queue = queue;
+  }
+
+  async wait(id: string, options: CallOptions): Promise<unknown> {
+    const { kv, layout } = this.#queue;
+    const given = checkOptions(options, 'result', ['timeoutMs', 'signal']);
+    const timeoutMs = timeoutOf(given.timeoutMs, Infinity);
+    const waiter = { wakeup: new Wakeup(kv.clock), scope: new WaitScope() };
+    const { scope } = waiter;
+    const name = `task ${layout.prefix}${id}`;
+    scope.endWith(
+      signalOf(given.signal),
+      (cause) => new KvorumError('ABORTED', `the wait for ${name} was aborted`, { cause }),
+    );
+    const timedOut = (isClosed: boolean): void =>
+      scope.stop(
+        isClosed
+          ? new KvorumError('CLOSED', 'the client was closed')
+          : new KvorumError(
+              'TIMEOUT',
+              `${name} did not end within ${timeoutMs} ms; it has not been cancelled`,
+            ),
+      );
+    const cancelTimer = timeoutMs === Infinity ? undefined : kv.clock.setTimer(timeoutMs, timedOut);
+    this.#add(id, waiter);
+    try {
+      return await this.#poll(id, waiter);
+    } finally {
+      cancelTimer?.();
+      scope.close();
+      this.#remove(id, waiter);
+    }
+  }
+
+  async #poll(id: string, { wakeup, scope }: Waiter): Promise<unknown> {
+    const { kv, layout, output } = this.#queue;
+    for (;;) {
+      const entry = await scope.race(
+        kv.get(layout.records + id).catch((error: unknown) => {
+          if (isTransient(error)) return 'unavailable' as const;
+          throw error;
+        }),
+      );
+      if (typeof entry === 'object') {
+        const { header, payload } = parseRecord(entry);
+        if (header.outcome === 'succeeded') return output.decode(entry.keyText, payload);
+        if (header.outcome !== undefined)
+          throw new TaskError(layout.prefix, id, header.outcome, header.error);
+      }
+      await scope.race(wakeup.wait(entry === 'unavailable' ? retryDelayMs : undefined));
+    }
+  }
+
+  #add(id: string, waiter: Waiter): void {
+    this.#waiters.set(id, (this.#waiters.get(id) ?? new Set()).add(waiter));
+    if (this.#watch !== undefined) return;
+    const { kv, layout } = this.#queue;
+    const watch = (this.#watch = new AbortController());
+    const all = (): Waiter[] => [...this.#waiters.values()].flatMap((waiters) => [...waiters]);
+    const wake = (waiters: Iterable<Waiter> = []): void => {
+      for (const { wakeup } of waiters) wakeup.notify();
+    };
+    const idOf = (key: string): string =>
+      key.startsWith(layout.dead) ? key.slice(layout.dead.length) : parseTimedKey(layout.ended, key).id;
+    watchKeys(
+      kv,
+      {
+        prefixes: [layout.ended, layout.dead],
+        filter: 'puts',
+        onStart: () => wake(all()),
+        onEvent: ({ keyText }) => wake(this.#waiters.get(idOf(keyText))),
+      },
+      watch.signal,
+    ).catch((error: unknown) => {
+      if (this.#watch !== watch) return;
+      this.#watch = undefined;
+      for (const { scope } of all()) scope.stop(error as KvorumError);
+    });
+  }
+
+  #remove(id: string, waiter: Waiter): void {
+    const waiters = this.#waiters.get(id);
+    waiters?.delete(waiter);
+    if (waiters?.size === 0) this.#waiters.delete(id);
+    if (this.#waiters.size > 0) return;
+    this.#watch?.abort();
+    this.#watch = undefined;
+  }
+}

@@ -1,0 +1,113 @@
+// One run of user code: a handler with its steps, or one undo or confirm. It owns the signal and the timeout,
+// and collects the reads and writes of `tx` into a draft that the claim commits.
+
+import { KvorumError } from '../../base/errors.js';
+import { controlOf, type DetachedCommit } from '../../client/transactions/control.js';
+import type { TransactionScope } from '../../client/transactions/types.js';
+import { backoffMs, pause } from '../common/backoff.js';
+import { deriveIdsFrom } from '../common/ids.js';
+import { kitLimits } from '../common/limits.js';
+import type { Queue } from './settings.js';
+
+/** Counts the calls of user code that have not returned. They keep the task's slot taken. */
+export interface Calls {
+  begin(): void;
+  end(): void;
+}
+
+export class Run {
+  readonly #queue: Queue;
+  readonly #calls: Calls;
+  readonly #controller = new AbortController();
+  #what = 'the handler';
+  #deadlineMs = 0;
+  #cancelTimer: (() => void) | undefined;
+  /** The first reason to abort. */
+  failure: { readonly error: unknown } | undefined;
+
+  constructor(queue: Queue, calls: Calls) {
+    this.#queue = queue;
+    this.#calls = calls;
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  abort(error: unknown): void {
+    if (this.failure !== undefined) return;
+    this.failure = { error };
+    this.stopTimer();
+    this.#controller.abort(error);
+  }
+
+  throwIfAborted(): void {
+    if (this.failure !== undefined) throw this.failure.error;
+  }
+
+  /** Gives `what` a full `timeoutMs`. */
+  startTimer(what: string): void {
+    this.#what = what;
+    this.#deadlineMs = this.#queue.kv.clock.nowMs() + this.#queue.timeoutMs;
+    this.#resumeTimer();
+  }
+
+  stopTimer(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+  }
+
+  /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
+  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<[T, DetachedCommit]> {
+    const call = async (tx: TransactionScope): Promise<[T, DetachedCommit]> => {
+      deriveIdsFrom(tx, id);
+      const draft = controlOf(tx).detach();
+      this.#calls.begin();
+      try {
+        return [await fn(tx), draft];
+      } finally {
+        this.#calls.end();
+      }
+    };
+    try {
+      this.throwIfAborted();
+      return await this.#queue.kv.transact(call, { timeoutMs: kitLimits.delayMsMax, signal: this.signal });
+    } catch (error) {
+      this.throwIfAborted();
+      throw error;
+    }
+  }
+
+  /**
+   * Calls `fn` and commits its draft, repeatedly until `commit` returns true. Conflicts are not attempts: only
+   * the timeout ends them. The timer stands still during a commit, so a run that committed is never late.
+   */
+  async untilCommitted<T>(
+    id: string,
+    fn: (tx: TransactionScope) => T | Promise<T>,
+    commit: (result: T, draft: DetachedCommit) => Promise<boolean>,
+  ): Promise<void> {
+    const { clock } = this.#queue.kv;
+    for (let conflicts = 1; ; conflicts++) {
+      const [result, draft] = await this.draft(id, fn);
+      this.throwIfAborted();
+      this.stopTimer();
+      if (await commit(result, draft)) return;
+      this.#resumeTimer(`; keys that it read through tx were changed by others ${conflicts} times`);
+      await pause(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
+    }
+  }
+
+  #resumeTimer(hint = ''): void {
+    this.stopTimer();
+    if (this.failure !== undefined) return;
+    const { kv, timeoutMs } = this.#queue;
+    const leftMs = Math.min(Math.max(0, this.#deadlineMs - kv.clock.nowMs()), timeoutMs);
+    this.#cancelTimer = kv.clock.setTimer(leftMs, (isClosed) => {
+      const message = `${this.#what} did not finish within timeoutMs (${timeoutMs} ms)${hint}`;
+      this.abort(
+        isClosed ? new KvorumError('CLOSED', 'the client was closed') : new KvorumError('TIMEOUT', message),
+      );
+    });
+  }
+}

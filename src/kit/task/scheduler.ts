@@ -1,0 +1,71 @@
+// Moves delayed tasks to their lanes when they are due. It reads from the earliest time that can have an entry,
+// and so does not cross the keys that it has deleted.
+
+import type { Entry } from '../../client/entry.js';
+import type { Step } from '../../client/transactions/types.js';
+import { endOf, parseTimedKey, timedKey } from './layout.js';
+import { batchMax } from './moves.js';
+import { parseTicket } from './records.js';
+import type { Queue } from './settings.js';
+
+/** Limits how late a task is if the wall clock jumps forward. */
+const waitMsMax = 10_000;
+
+export class Scheduler {
+  readonly #queue: Queue;
+  /** No entry is due before this time. Infinity if there is none. */
+  #earliestMs = 0;
+
+  constructor(queue: Queue) {
+    this.#queue = queue;
+  }
+
+  /** Notes that a key was added or, without a key, that any may have been. */
+  noteAdded(key?: string): void {
+    const dueMs = key === undefined ? 0 : parseTimedKey(this.#queue.layout.delayed, key).timeMs;
+    this.#earliestMs = Math.min(this.#earliestMs, dueMs);
+  }
+
+  /** Moves one batch. Returns how long to wait before the next call. */
+  async moveDue(): Promise<number> {
+    const fromMs = this.#earliestMs;
+    const nowMs = this.#queue.kv.clock.wallMs();
+    if (fromMs > nowMs) return Math.min(fromMs - nowMs, waitMsMax);
+    // Keys that are added during the move lower it again.
+    this.#earliestMs = Infinity;
+    let nextMs = fromMs;
+    try {
+      nextMs = await this.#move(fromMs, nowMs);
+    } finally {
+      this.#earliestMs = Math.min(this.#earliestMs, nextMs);
+    }
+    return 0;
+  }
+
+  /** Returns the earliest time at which an entry may remain. */
+  async #move(fromMs: number, nowMs: number): Promise<number> {
+    const { kv, layout } = this.#queue;
+    const start = timedKey(layout.delayed, fromMs);
+    const entries = await kv.range({ start, end: endOf(layout.delayed), limit: batchMax }).all();
+    const times = entries.map(({ keyText }) => parseTimedKey(layout.delayed, keyText).timeMs);
+    const due = entries.filter((_, at) => (times[at] ?? 0) <= nowMs);
+    if (due.length > 0) await kv.txn({ success: due.map((entry) => this.#stepOf(entry)) });
+    return times[Math.min(due.length, batchMax - 1)] ?? Infinity;
+  }
+
+  #stepOf(entry: Entry): Step {
+    const { keyText: key, modRevision, value } = entry;
+    const success = [{ delete: key }, { putStamped: this.#laneOf(entry), value }];
+    return { transaction: { compare: [{ key, modRevision }], success } };
+  }
+
+  #laneOf(entry: Entry): string {
+    const { layout } = this.#queue;
+    try {
+      return layout.laneOf(parseTicket(entry));
+    } catch {
+      // It must not block the entries after it. Workers report it when they read the lane.
+      return layout.lane(0);
+    }
+  }
+}

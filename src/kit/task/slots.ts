@@ -1,0 +1,74 @@
+// The slots of a worker. A task takes one from its claim until it has left the worker and its user code has
+// returned, so a handler that ignores its signal cannot make the worker exceed `parallel`.
+
+import type { Claim } from './claim.js';
+import { Execution, type ExecutionHost } from './execution.js';
+import type { WorkerStatus } from './types.js';
+
+const overdueReportMs = 10_000;
+
+export class Slots {
+  /** The tasks that this worker has claimed, and the promise of each one's execution. */
+  readonly active = new Map<Execution, Promise<void>>();
+  /** Called when a slot is freed or a task leaves. */
+  onChange: () => void = () => undefined;
+  readonly #host: ExecutionHost;
+  readonly #parallel: number;
+  /** Tasks that have left while their user code still runs, and since when. */
+  readonly #overdue = new Map<Execution, number>();
+  #alone: Execution | undefined;
+
+  constructor(host: ExecutionHost, parallel: number) {
+    this.#host = host;
+    this.#parallel = parallel;
+  }
+
+  get taken(): number {
+    return this.active.size + this.#overdue.size;
+  }
+
+  get free(): number {
+    return this.#alone === undefined ? this.#parallel - this.taken : 0;
+  }
+
+  get overdue(): WorkerStatus['overdue'] {
+    return [...this.#overdue].map(([{ claim }, sinceMs]) => ({ id: claim.ticket.id, sinceMs }));
+  }
+
+  /** Executes a claim. `onError` is called if the task could not be moved and is still claimed. */
+  start(
+    claim: Claim,
+    { isAlone, isStopped }: Readonly<Record<'isAlone' | 'isStopped', boolean>>,
+    onError: (error: unknown) => void,
+  ): void {
+    let calls = 0;
+    let cancelReport: (() => void) | undefined;
+    const execution: Execution = new Execution(this.#host, claim, {
+      begin: () => calls++,
+      end: () => {
+        if (--calls > 0 || !this.#overdue.delete(execution)) return;
+        cancelReport?.();
+        this.onChange();
+      },
+    });
+    if (isAlone) this.#alone = execution;
+    if (isStopped) execution.stop(false);
+    const left = (): void => {
+      this.active.delete(execution);
+      if (this.#alone === execution) this.#alone = undefined;
+      if (calls > 0) cancelReport = this.#markOverdue(execution);
+      this.onChange();
+    };
+    this.active.set(execution, execution.execute().catch(onError).then(left));
+  }
+
+  #markOverdue(execution: Execution): () => void {
+    const { queue, report } = this.#host;
+    this.#overdue.set(execution, Math.floor(queue.kv.clock.wallMs()));
+    return queue.kv.clock.setTimer(overdueReportMs, (isClosed) => {
+      const id = queue.layout.prefix + execution.claim.ticket.id;
+      const message = `task ${id}: the handler still runs ${overdueReportMs} ms after its signal aborted, and keeps its slot; pass ctx.signal to what it awaits`;
+      if (!isClosed) report(new Error(message));
+    });
+  }
+}

@@ -1,0 +1,22 @@
+// Refuses a queue that was copied to a store with lower revisions. New entries would sort before the copied
+// ones and behind the workers' cursors, and would never run.
+
+import { checkNotAhead, stampOf } from '../common/stamps.js';
+import { allLanes } from './lanes.js';
+import { endOf, firstStampOf } from './layout.js';
+import type { Queue } from './settings.js';
+
+/** Fails with FUTURE_REVISION. */
+export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): Promise<void> {
+  const before = await kv.getWithRevision(layout.ready, { signal });
+  const newest = allLanes.map((index) => {
+    const lane = layout.lane(index);
+    const start = lane + firstStampOf(before.revision + 1);
+    // A stamp starts with a zero, because a revision has at most 53 bits.
+    return { range: { start, end: endOf(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
+  });
+  const { results, revision } = await kv.txn({ success: newest }, { signal });
+  for (const { keyText } of results.flatMap(({ entries = [] }) => entries)) {
+    checkNotAhead(`task ${layout.prefix}`, stampOf(keyText), revision);
+  }
+}

@@ -1,0 +1,131 @@
+// Stores new tasks, on their own or in a caller's transaction. An id is taken only if no record has it.
+
+import { KvorumError } from '../../base/errors.js';
+import { describeArgument, invalid } from '../../client/arguments.js';
+import type { Entry } from '../../client/entry.js';
+import type { PutStampedStep, PutStep, TransactionScope } from '../../client/transactions/types.js';
+import { checkName, checkOptions } from '../common/arguments.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { fingerprint, newId } from '../common/ids.js';
+import { timeMsMax } from './layout.js';
+import { toDelayed, toReady } from './moves.js';
+import { encodeStored, parseRecord } from './records.js';
+import type { Queue } from './settings.js';
+import { checkStamps } from './stamps.js';
+import { expiredKeyOf } from './sweeper.js';
+import type { StartOptions } from './types.js';
+
+export interface NewTask {
+  readonly id: string;
+  readonly key: string | undefined;
+  readonly dueMs: number | undefined;
+  readonly input: Uint8Array;
+  /** The fingerprint of the input. */
+  readonly hash: string;
+}
+
+/** The starts in one transaction. They read concurrently, and write in the order of the calls. */
+const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; last: Promise<unknown> }>();
+
+export class Starter {
+  readonly #queue: Queue;
+  #stampsChecked: Promise<void> | undefined;
+
+  constructor(queue: Queue) {
+    this.#queue = queue;
+  }
+
+  /** Validates the arguments of `start`. */
+  prepare(value: unknown, options: StartOptions, tx?: TransactionScope): NewTask {
+    const { kv, layout, input } = this.#queue;
+    const given = checkOptions(options, 'start', ['id', 'key', 'at']);
+    const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
+    return {
+      id,
+      key: given.key === undefined ? undefined : checkName(given.key, 'key'),
+      dueMs: given.at === undefined ? undefined : timeOf(given.at),
+      input: input.encode('start', layout.prefix + id, value),
+      hash: fingerprint(value),
+    };
+  }
+
+  async start(task: NewTask): Promise<void> {
+    const { kv, layout } = this.#queue;
+    await this.#checkStamps();
+    const key = layout.records + task.id;
+    let replaced: { modRevision: number; endedKey: string } | undefined;
+    for (;;) {
+      const transaction = {
+        compare: [{ key, modRevision: replaced?.modRevision ?? 0 }],
+        success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...this.#stepsOf(task)],
+        failure: [{ get: key }],
+      };
+      const { response } = await sendUntilKnown(kv, () => kv.txn(transaction));
+      if (response.succeeded) return;
+      const existing = response.results[0]?.entry;
+      const endedKey = existing && this.#expiredKeyOf(task, existing);
+      if (existing !== undefined && endedKey === undefined) return;
+      replaced =
+        existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
+    }
+  }
+
+  startIn(tx: TransactionScope, task: NewTask): Promise<void> {
+    const key = this.#queue.layout.records + task.id;
+    const starts = startsInScope.get(tx) ?? { keys: new Set(), last: Promise.resolve() };
+    startsInScope.set(tx, starts);
+    // A second start of the same id must read after the first has written.
+    const isRepeat = starts.keys.has(key);
+    starts.keys.add(key);
+    const ready = Promise.all([isRepeat ? undefined : tx.get(key), starts.last, this.#checkStamps()]);
+    const started = ready.then(async ([early]) => {
+      const existing = isRepeat ? await tx.get(key) : early;
+      const endedKey = existing && this.#expiredKeyOf(task, existing);
+      if (existing !== undefined && endedKey === undefined) return;
+      if (endedKey !== undefined) tx.delete(endedKey);
+      this.write(tx, task);
+    });
+    starts.last = started.catch(() => undefined);
+    return started;
+  }
+
+  /** Writes a task whose id the caller knows to be free. */
+  write(tx: TransactionScope, task: NewTask): void {
+    for (const step of this.#stepsOf(task)) {
+      if ('put' in step) tx.put(step.put, step.value);
+      else tx.putStamped(step.putStamped, step.value);
+    }
+  }
+
+  /** Returns the key in x/ if the record has expired. Throws CONFLICT if it is live and has other input. */
+  #expiredKeyOf({ id, hash }: NewTask, existing: Entry): string | undefined {
+    const { kv, layout, keepMs } = this.#queue;
+    const { header } = parseRecord(existing);
+    const expiredKey = expiredKeyOf(layout, id, header, kv.clock.wallMs() - keepMs);
+    if (expiredKey !== undefined || header.hash === hash) return expiredKey;
+    const message = `task ${layout.prefix}${id} was started with other input; use a new id for new work`;
+    throw new KvorumError('CONFLICT', message, { details: { id } });
+  }
+
+  #stepsOf({ id, key, dueMs, input, hash }: NewTask): (PutStep | PutStampedStep)[] {
+    const { kv, layout } = this.#queue;
+    const header = { hash, key, createdMs: Math.floor(kv.clock.wallMs()) };
+    if (dueMs !== undefined && dueMs > header.createdMs) {
+      return toDelayed(layout, { id, key }, { header, payload: input }, dueMs);
+    }
+    return [{ put: layout.records + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
+  }
+
+  #checkStamps(): Promise<void> {
+    return (this.#stampsChecked ??= checkStamps(this.#queue).catch((error: unknown) => {
+      this.#stampsChecked = undefined;
+      throw error;
+    }));
+  }
+}
+
+function timeOf(at: unknown): number {
+  const timeMs = at instanceof Date ? at.getTime() : at;
+  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= timeMsMax) return Math.ceil(timeMs);
+  throw invalid(`at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`);
+}

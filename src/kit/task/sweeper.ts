@@ -1,0 +1,72 @@
+// Deletes the records of tasks and of `once` calls that ended more than `keepMs` ago.
+
+import type { Kvorum } from '../../client/api.js';
+import { endOf, parseTimedKey, timedKey, type Layout } from './layout.js';
+import type { TaskRecord } from './records.js';
+
+const batchSize = 500;
+/** Records that expire within this time of each other are deleted together. */
+const waitMsMin = 1_000;
+const waitMsMax = 60_000;
+/** How often a sweep starts from the beginning, to find what a process with a slow clock has written. */
+const restartIntervalMs = 3_600_000;
+
+/** The key in x/ of a record that has ended more than `keepMs` ago, and otherwise `undefined`. */
+export function expiredKeyOf(
+  layout: Layout,
+  id: string,
+  { outcome, endedMs }: TaskRecord,
+  expiredAtMs: number,
+): string | undefined {
+  if (endedMs === undefined || outcome === 'dead' || endedMs > expiredAtMs) return undefined;
+  return timedKey(layout.ended, endedMs, id);
+}
+
+export class Sweeper {
+  readonly #kv: Kvorum;
+  readonly #layout: Layout;
+  readonly #keepMs: number;
+  #fromMs = 0;
+  #restartAtMs = 0;
+
+  constructor(kv: Kvorum, layout: Layout, keepMs: number) {
+    this.#kv = kv;
+    this.#layout = layout;
+    this.#keepMs = keepMs;
+  }
+
+  /** Deletes one batch. Returns how long to wait before the next call. */
+  async sweep(): Promise<number> {
+    const { ended, records } = this.#layout;
+    const { clock } = this.#kv;
+    if (clock.nowMs() >= this.#restartAtMs)
+      [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
+    const expiredAtMs = clock.wallMs() - this.#keepMs;
+    const page = {
+      start: timedKey(ended, this.#fromMs),
+      end: endOf(ended),
+      limit: batchSize,
+      keysOnly: true,
+    };
+    const entries = (await this.#kv.range(page).all()).map(({ keyText: key }) => ({
+      key,
+      ...parseTimedKey(ended, key),
+    }));
+    // Three copies of each key must fit into one transaction.
+    let bytes = 0;
+    const expired = entries.filter(
+      ({ key, timeMs }) => timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000,
+    );
+    if (expired.length > 0) {
+      // The compare protects a new task that has taken the id since another sweeper deleted the old one.
+      const { succeeded } = await this.#kv.txn({
+        compare: expired.map(({ key }) => ({ key, exists: true })),
+        success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: records + id }]),
+      });
+      if (!succeeded) return waitMsMin;
+      this.#fromMs = expired.at(-1)?.timeMs ?? 0;
+    }
+    const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
+    return nextMs <= expiredAtMs ? 0 : Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax);
+  }
+}

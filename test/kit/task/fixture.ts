@@ -1,0 +1,124 @@
+// Shared set-up of the task tests: a cluster in virtual time, and clients whose calls a test can intercept.
+
+import { z } from 'zod';
+import type { Kvorum, Transaction, TransactionResult } from '../../../src/client/index.js';
+import { task, type Handle, type RetryOptions, type Task, type TaskState } from '../../../src/kit/index.js';
+import { testCluster } from '../../../src/sim/index.js';
+
+export type Cluster = Awaited<ReturnType<typeof testCluster>>;
+
+export interface Fixture extends AsyncDisposable {
+  readonly c: Cluster;
+  readonly kv: Kvorum;
+  readonly jobs: Task<string>;
+  /** The errors of all workers that `open` has started. */
+  readonly errors: Error[];
+  /** The same queue on a client of its own, whose workers report to `errors`. */
+  open(name: string, wrap?: (kv: Kvorum) => Kvorum): Task<string>;
+  /** The keys of the queue without its prefix, except those of workers. */
+  keys(): Promise<string[]>;
+  text(key: string): Promise<string | undefined>;
+  reach(handle: Handle, state: TaskState | undefined): Promise<void>;
+}
+
+export async function setUp(options: RetryOptions = {}): Promise<Fixture> {
+  const c = await testCluster({ nodes: 1, seed: 1 });
+  const kv = c.client({ name: 'test' });
+  const errors: Error[] = [];
+  const on = (client: Kvorum): Task<string> => {
+    const jobs = task(client, 'jobs/', { input: z.string(), backoffMs: 100, ...options });
+    const work = jobs.work.bind(jobs);
+    jobs.work = (handler, given) =>
+      work(handler, { ttlMs: 2_000, ...given }).on('error', (error) => errors.push(error));
+    return jobs;
+  };
+  return {
+    c,
+    kv,
+    errors,
+    jobs: on(kv),
+    open: (name, wrap = (client) => client) => on(wrap(c.client({ name }))),
+    async keys() {
+      const entries = await kv.range({ prefix: 'jobs/', keysOnly: true }).all();
+      return entries.map(({ keyText }) => keyText.slice(5)).filter((key) => !key.startsWith('w/'));
+    },
+    text: async (key) => (await kv.get(key))?.text(),
+    async reach(handle, state) {
+      for (let waitMs = 5; (await handle.status())?.state !== state; waitMs *= 1.3) {
+        if (waitMs > 30_000) throw new Error(`not ${state}: ${JSON.stringify(await handle.status())}`);
+        await c.advance(Math.ceil(waitMs));
+      }
+    },
+    [Symbol.asyncDispose]: () => c.close(),
+  };
+}
+
+/** A client with some members replaced. */
+export function overriding(kv: Kvorum, members: Partial<Kvorum>): Kvorum {
+  return new Proxy(kv, {
+    get(target, name) {
+      const value: unknown = Reflect.get(name in members ? members : target, name);
+      return typeof value === 'function' ? (value.bind(target) as unknown) : value;
+    },
+  });
+}
+
+/** Passes the first `txn` whose JSON matches to `intercept`, which decides when and how to send it. */
+export function intercepting(
+  pattern: RegExp,
+  intercept: (send: () => Promise<TransactionResult>) => Promise<TransactionResult>,
+): (kv: Kvorum) => Kvorum {
+  let isDone = false;
+  return (kv) =>
+    overriding(kv, {
+      txn(transaction: Transaction, options) {
+        const send = (): Promise<TransactionResult> => kv.txn(transaction, options);
+        if (isDone || !pattern.test(JSON.stringify(transaction))) return send();
+        isDone = true;
+        return intercept(send);
+      },
+    });
+}
+
+/** A client whose watches deliver nothing while `isDeaf` returns true, as if they lagged. */
+export function deaf(isDeaf: () => boolean): (kv: Kvorum) => Kvorum {
+  return (kv) =>
+    overriding(kv, {
+      watch(options) {
+        const watch = kv.watch(options);
+        async function* batches(): AsyncGenerator<unknown> {
+          for await (const batch of watch) {
+            while (isDeaf()) await kv.clock.sleep(100);
+            yield batch;
+          }
+        }
+        return Object.assign(batches(), { started: watch.started }) as unknown as typeof watch;
+      },
+    });
+}
+
+/** A point at which a handler or a call waits until the test opens it. */
+export class Gate {
+  isReached = false;
+  open: () => void = () => undefined;
+  readonly #opened = new Promise<void>((resolve) => {
+    this.open = resolve;
+  });
+
+  readonly pass = (): Promise<void> => {
+    this.isReached = true;
+    return this.#opened;
+  };
+
+  /** For `intercepting`: holds the call back until the gate opens. */
+  readonly hold = async <T>(send: () => Promise<T>): Promise<T> => {
+    await this.pass();
+    return send();
+  };
+}
+
+export const never = (): Promise<never> => new Promise(() => undefined);
+
+export function boom(message = 'boom'): never {
+  throw new Error(message);
+}
