@@ -1,13 +1,15 @@
 // Native clients that cannot connect to the leader, as behind a port forward or a load balancer.
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientEngine } from '../../src/client/engine/engine.js';
 import { formatLevels } from '../../src/kv/format-level.js';
+import { anonymous } from '../../src/server/api/caller.js';
+import { Peers } from '../../src/server/peers/peers.js';
 import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
 import { FakeCluster } from '../client/fake-cluster.js';
 import { FakeWorld, type FakeLink, type FakeNode } from '../client/fake-world.js';
 import { putRequest } from '../client/harness.js';
-import { followerOf } from './backends.js';
+import { backendOf, followerOf } from './backends.js';
 
 /** A client that can reach one follower only. */
 function confinedClient(cluster: TestCluster) {
@@ -73,6 +75,23 @@ describe('a client that reaches one follower', () => {
       expect((await kv.get('n'))?.text()).toBe('6');
     },
   );
+
+  test('learns that the leader runs a version without the relay, as does a caller of the backend', async () => {
+    await using cluster = await testCluster();
+    const relayState = vi.spyOn(Peers.prototype, 'relayStateOf').mockReturnValue('unsupported');
+    onTestFinished(() => relayState.mockRestore());
+    const { kv, follower } = confinedClient(cluster);
+    const expected = {
+      code: 'UNAVAILABLE',
+      outcome: 'none',
+      message: expect.stringMatching(/an older version/),
+    };
+    await expect(kv.put('a', '1', { timeoutMs: 1_000 })).rejects.toMatchObject(expected);
+    const beforeMs = cluster.now;
+    const forwarded = backendOf(cluster, follower).withClient(anonymous, (client) => client.put('a', '1'));
+    await expect(forwarded).rejects.toMatchObject(expected);
+    expect(cluster.now - beforeMs).toBeLessThan(1_000);
+  });
 
   test('connects to the leader as soon as it can', async () => {
     await using cluster = await testCluster();

@@ -96,6 +96,8 @@ class PingProbe {
 }
 
 export class ClusterTime implements ClusterTimeSource {
+  /** The node's last pong had no time, so it does not reach the leader. */
+  isRefused = false;
   private readonly context: EngineContext;
   private readonly address: string;
   private readonly onUpdate: () => void;
@@ -124,6 +126,7 @@ export class ClusterTime implements ClusterTimeSource {
   learn(nodeId: string, clusterTimeMs: number): void {
     this.nodeId = nodeId;
     this.timeMs = clusterTimeMs;
+    this.isRefused = false;
     this.learnedAtMs = this.context.env.clock.nowMs();
   }
 
@@ -132,7 +135,9 @@ export class ClusterTime implements ClusterTimeSource {
   }
 
   onPong({ requestId, clusterTimeMs }: PongResponse): void {
-    if (this.probe instanceof PingProbe && this.probe.requestId === requestId) this.probe.end(clusterTimeMs);
+    if (!(this.probe instanceof PingProbe) || this.probe.requestId !== requestId) return;
+    this.isRefused = clusterTimeMs === undefined;
+    this.probe.end(clusterTimeMs);
   }
 
   /** Discards the time, because it is a follower's or the cluster rejected it as too old. */

@@ -80,6 +80,11 @@ export class Connections {
     return this.leaderConnection !== undefined && this.leaderConnection.nodeId !== this.leaderId;
   }
 
+  /** Whether writes wait because the relaying node could not get the cluster time from the leader. */
+  get isRelayBroken(): boolean {
+    return this.isRelayed && this.leaderConnection?.clusterTime.isRefused === true;
+  }
+
   /** Whether no responsive leader is connected. */
   get isLeaderMissing(): boolean {
     return this.leaderConnection === undefined || this.leaderConnection.isSuspect;
@@ -233,6 +238,8 @@ export class Connections {
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
+    if (this.isRelayBroken && nodeId === this.leaderConnection?.nodeId)
+      return `${follows} but cannot relay to it: they are not connected, or ${leaderId} runs an older version`;
     if (!this.endpointsOnly || this.isRelayed || this.readyTo(leaderId) !== undefined) return follows;
     return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }

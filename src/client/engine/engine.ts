@@ -600,7 +600,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
-    this.abandon(request, deadlineError(request, connections.leader !== undefined, connections));
+    const hasLeader = connections.leader !== undefined && !connections.isRelayBroken;
+    this.abandon(request, deadlineError(request, hasLeader, connections));
   }
 
   onCancel(request: PendingRequest, cause: unknown): void {
