@@ -1,7 +1,7 @@
 // Parses and validates a JSON request body. Errors name the position or the field.
 
 import { isUtf8 } from 'node:buffer';
-import type { z } from 'zod';
+import { z } from 'zod';
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
@@ -22,6 +22,11 @@ export class WrittenNumber {
 function numberOf(written: string): number | WrittenNumber {
   const number = Number(written);
   return Number.isSafeInteger(number) && String(number) === written ? number : new WrittenNumber(written);
+}
+
+/** Lets a schema for an integer also accept one that is written as `5000.0` or `5e3`. */
+export function anyNotation(schema: z.ZodInt): z.ZodType<number> {
+  return z.preprocess((given) => (given instanceof WrittenNumber ? Number(given.text) : given), schema);
 }
 
 export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>): T {

@@ -4,7 +4,7 @@
 
 import { z } from 'zod';
 import type { Transaction } from '../../client/transactions/types.js';
-import { describeIssue, WrittenNumber } from './json-body.js';
+import { anyNotation, describeIssue, WrittenNumber } from './json-body.js';
 import { integer, leaseId, ttlMs } from './parameters.js';
 import type { Json } from './reply.js';
 import { named, referenceTo } from './schemas.js';
@@ -80,7 +80,7 @@ const spanFields = bytesFields({
   end: 'The end of the range, exclusive.',
 });
 
-const wantedNumber = wanted(integer(0), 'an integer of at least 0');
+const wantedNumber = wanted(anyNotation(integer(0)), 'an integer of at least 0');
 
 const compare = named(
   'Compare',
@@ -106,7 +106,7 @@ const rangeStep = named(
   z
     .strictObject({
       ...spanFields,
-      limit: integer(1).optional(),
+      limit: anyNotation(integer(1)).optional(),
       reverse: z.boolean().optional(),
       keysOnly: z.boolean().optional(),
     })
@@ -135,7 +135,7 @@ const step: z.ZodType = named(
         max: 'Keeps the larger of value and the integer at this key.',
         append: 'Appends value to this key.',
         putStamped: 'Writes value to a new sequential key with this prefix.',
-        value: 'For min and max: a decimal integer.',
+        value: 'The value to write. For min and max: a decimal integer.',
       }),
       delete: z.union([text, span], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
       deleteBase64: base64.optional(),
@@ -145,8 +145,8 @@ const step: z.ZodType = named(
       },
       by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
-      lease: leaseId.optional(),
-      ttlMs: ttlMs.optional(),
+      lease: anyNotation(leaseId).optional(),
+      ttlMs: anyNotation(ttlMs).optional(),
     })
     .transform((given, context) => withOperand(mergeBase64(given, context))),
 );

@@ -7,6 +7,7 @@ import { createHttpApi, type HttpApi } from '../../../src/gateway/http/api.js';
 import type { HttpConfig } from '../../../src/server/config/http.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { backendOf, followerOf } from '../backends.js';
+import { parseEvents, type Json, type ServerEvent } from './formats.js';
 
 export interface Options extends Partial<Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit'>> {
   /** Default: a follower. */
@@ -15,58 +16,15 @@ export interface Options extends Partial<Pick<ApiRequest, 'identity' | 'isSecure
   readonly body?: string | Uint8Array;
 }
 
-export interface EntryJson {
-  readonly key?: string;
-  readonly keyBase64?: string;
-  readonly value?: string | null;
-}
-
-/** The fields of all JSON responses that tests read one by one. */
-export interface Json extends Readonly<Record<string, unknown>> {
-  readonly revision: number;
-  readonly position: number;
-  readonly id: number;
-  readonly key: string;
-  readonly token: number;
-  readonly next: string | null;
-  readonly detail: string;
-  readonly entries: readonly EntryJson[];
-  readonly events: readonly EntryJson[];
-}
-
 export interface Response extends ApiResponse {
   readonly text: string;
   readonly json: Json;
-}
-
-export interface ServerEvent {
-  readonly event: string;
-  readonly id: string | undefined;
-  readonly data: Json;
 }
 
 export interface Stream {
   readonly events: ServerEvent[];
   hasEnded: boolean;
   close(): void;
-}
-
-export function parseEvents(text: string): ServerEvent[] {
-  return text
-    .split('\n\n')
-    .slice(0, -1)
-    .map((block) => {
-      const field = (name: string): string | undefined =>
-        block
-          .split('\n')
-          .find((line) => line.startsWith(`${name}: `))
-          ?.slice(name.length + 2);
-      return { event: field('event') ?? '', id: field('id'), data: JSON.parse(field('data') ?? '') as Json };
-    });
-}
-
-export function percentEncode(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('hex').replace(/../g, '%$&');
 }
 
 export function isolate(cluster: TestCluster, node: string): void {
@@ -122,7 +80,13 @@ export class HttpCaller {
   async settle(pending: Promise<Response>): Promise<Response> {
     let response: Response | undefined;
     void pending.then((found) => (response = found));
-    return this.cluster.waitFor(() => response, { timeoutMs: 120_000 });
+    return this.until(() => response);
+  }
+
+  /** Advances time until `condition` holds. It is polled, so that streams are read in between. */
+  until<T>(condition: () => T): Promise<NonNullable<T>> {
+    const found = this.cluster.waitFor(() => Promise.resolve(condition()), { timeoutMs: 120_000 });
+    return found as Promise<NonNullable<T>>;
   }
 
   /** Like `send`, but a request that waits does not advance time. */

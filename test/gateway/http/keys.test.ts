@@ -3,7 +3,8 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { iterations } from '../../iterations.js';
-import { HttpCaller, isolate, percentEncode, type EntryJson } from './caller.js';
+import { HttpCaller, isolate } from './caller.js';
+import { percentEncode, type EntryJson } from './formats.js';
 
 let http: HttpCaller;
 beforeAll(async () => void (http = await HttpCaller.start()));
@@ -177,7 +178,7 @@ describe('a transaction', () => {
   test('takes bytes as base64, and numbers as they were written', async () => {
     const steps = [
       '{"putBase64":"/w==","valueBase64":"/v8"}',
-      '{"put":7,"value":1.10}',
+      '{"put":7,"value":1.10,"ttlMs":6e4}',
       '{"increment":"big","by":900719925474099311}',
       '{"max":"most","value":900719925474099313}',
       '{"getBase64":"/w=="},{"get":"7"}',

@@ -1,7 +1,8 @@
 // Leases, locks and guarded writes over HTTP, also together with native clients.
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { HttpCaller, type Json } from './caller.js';
+import { HttpCaller } from './caller.js';
+import type { Json } from './formats.js';
 
 let http: HttpCaller;
 beforeAll(async () => void (http = await HttpCaller.start()));

@@ -2,7 +2,8 @@
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { followerOf } from '../backends.js';
-import { HttpCaller, isolate, parseEvents, type ServerEvent } from './caller.js';
+import { HttpCaller, isolate } from './caller.js';
+import { parseEvents, type ServerEvent } from './formats.js';
 
 let http: HttpCaller;
 beforeEach(async () => void (http = await HttpCaller.start()));
@@ -22,7 +23,7 @@ describe('server-sent events', () => {
     await put('b');
     await putAll(['a/0', 'a/1'], 'line\n\nid: 9\r');
     await http.send('DELETE', '/kv/a/1');
-    await http.cluster.waitFor(() => events.length === 3);
+    await http.until(() => events.length === 3);
     expect(outline(events)).toEqual(['progress 1', 'changes 3', 'changes 4']);
     expect(events[1]?.data.events).toMatchObject([
       { kind: 'put', revision: 3, key: 'a/0', value: 'line\n\nid: 9\r', previous: { value: 'v' } },
@@ -42,7 +43,7 @@ describe('server-sent events', () => {
     for (const query of ['after=0', 'current']) {
       const options = { node: http.cluster.leader, headers: { 'last-event-id': '2' } };
       const { events } = await http.watch(`prefix=a/&${query}`, options);
-      await http.cluster.waitFor(() => events.length >= 2);
+      await http.until(() => events.length >= 2);
       expect(outline(events)).toEqual(['progress 2', 'changes 3']);
     }
   });
@@ -51,9 +52,7 @@ describe('server-sent events', () => {
     const live = await http.watch('prefix=a/');
     await putAll(['a/1', 'a/2', 'a/3'], large);
     const current = await http.watch('prefix=a/&current=true');
-    await http.cluster.waitFor(() =>
-      [live, current].every(({ events }) => events.at(-1)?.data['more'] === false),
-    );
+    await http.until(() => [live, current].every(({ events }) => events.at(-1)?.data['more'] === false));
     expect(outline(live.events)).toEqual([
       'progress 0',
       'changes undefined',
@@ -69,7 +68,7 @@ describe('server-sent events', () => {
     await http.send('DELETE', '/kv/a/1');
     await http.cluster.client().compact(await put('a/2'));
     const { events } = await http.watch('prefix=a/&after=1', { node: http.cluster.leader });
-    await http.cluster.waitFor(() => events.length === 2);
+    await http.until(() => events.length === 2);
     expect(events[1]).toMatchObject({
       event: 'resync',
       id: '3',
@@ -81,7 +80,7 @@ describe('server-sent events', () => {
     const node = followerOf(http.cluster);
     const stream = await http.watch('key=a', { node });
     isolate(http.cluster, node);
-    await http.cluster.waitFor(() => stream.hasEnded);
+    await http.until(() => stream.hasEnded);
     expect(stream.events.at(-1)).toMatchObject({
       event: 'error',
       data: { code: 'UNAVAILABLE', retryable: true },
@@ -101,7 +100,7 @@ describe('server-sent events', () => {
       }
     };
     void read();
-    await http.cluster.waitFor(() => ids.length === 9);
+    await http.until(() => ids.length === 9);
     expect(ids).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
     expect(Math.max(...sizes)).toBeLessThan(3 * large.length);
   });

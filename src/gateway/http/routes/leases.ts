@@ -6,6 +6,7 @@ import type { Guard, KeepLeasesOperation, LeaseId, RevokeLeaseOperation } from '
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
 import { guardOf } from '../headers.js';
+import { anyNotation } from '../json-body.js';
 import { callParameters, integer, key, leaseId, ttlMs } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
@@ -59,7 +60,7 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Grant a lease',
     parameters: callParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: named('GrantLease', z.strictObject({ ttlMs })) },
+    body: { bytesMax, schema: named('GrantLease', z.strictObject({ ttlMs: anyNotation(ttlMs) })) },
     responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: lease } },
     async handle({ backend, call, request, json }) {
       const options = { ...clientOptionsOf(call, guardOf(request.headers)), ttlMs: json.ttlMs };

@@ -10,6 +10,7 @@ import { nextKey } from '../../../client/key-order.js';
 import { conflicting } from '../../../client/recipes/modes.js';
 import { readWaitQueue, type WaitQueueState } from '../../../client/recipes/wait-queue.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { anyNotation } from '../json-body.js';
 import { callParameters, integer, key as keyParameter, leaseId, waitMsMax } from '../parameters.js';
 import { HttpError, invalid, problemOf } from '../problem.js';
 import { jsonReply, textOf, type Reply } from '../reply.js';
@@ -28,7 +29,7 @@ const lockRequest = named(
   z.strictObject({
     name: z.string(),
     lease: leaseId.describe('The holder. The lock is released when this lease ends.'),
-    waitMs: integer(0, waitMsMax)
+    waitMs: anyNotation(integer(0, waitMsMax))
       .optional()
       .describe('Default 30,000. With 0, the caller never joins a queue.'),
   }),
