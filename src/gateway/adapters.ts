@@ -2,6 +2,7 @@
 
 import type { NodeParts } from '../server/server.js';
 import type { Backend } from './backend.js';
+import { mountEtcdApi } from './etcd/mount.js';
 import { apiPrefix, createHttpApi } from './http/api.js';
 
 export interface MountedAdapter {
@@ -18,6 +19,6 @@ export function mountAdapters(backend: Backend, parts: NodeParts): MountedAdapte
   const addresses = members.map(({ address }) => address);
   const http = createHttpApi({ backend, config, addresses, report: parts.report });
   if (config?.enabled !== false) parts.listeners.network.mount(apiPrefix, http.handle);
-  const adapters: MountedAdapter[] = [http];
+  const adapters: MountedAdapter[] = [mountEtcdApi(backend, parts), http];
   return adapters;
 }

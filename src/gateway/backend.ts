@@ -71,7 +71,7 @@ export type WatchEvent = WatchFrame;
 
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
 export interface WatchReader {
-  /** The next events, in order. Pass `bytes` to `consumed` once they have left the process. */
+  /** The next events, in order. They may be shared with other readers and must not be changed. Pass `bytes` to `consumed` once they have left the process. */
   events(events: readonly WatchEvent[], bytes: number): void;
   /**
    * Called once, last, unless the watch was closed. The backend does not resume a watch: after `UNAVAILABLE`
@@ -84,6 +84,11 @@ export interface WatchReader {
 export interface WatchHandle {
   /** Returns credit. A watch without credit gets no events, and catches up from history later. */
   consumed(bytes: number): void;
+  /**
+   * The revision through which the reader has received every change, if the watch is up to date with this node
+   * at this moment. `undefined` while it is catching up, events are on their way, or the node is stalled.
+   */
+  syncedRevision(): Revision | undefined;
   close(): void;
 }
 
@@ -95,6 +100,8 @@ export interface ClusterInfo {
   readonly term: number;
   /** The latest revision that this node has applied. */
   readonly revision: Revision;
+  /** The oldest revision at which a watch can start on this node. */
+  readonly oldestWatchRevision: Revision;
   readonly formatLevel: number;
   readonly members: readonly Member[];
 }

@@ -99,10 +99,20 @@ export class Gateway implements Backend {
   cluster(): ClusterInfo | undefined {
     const { node } = this.context;
     const hello = node.serverHello();
-    const revision = node.stateMachine?.revision;
-    if (typeof hello === 'string' || revision === undefined) return undefined;
+    const { stateMachine } = node;
+    if (typeof hello === 'string' || stateMachine === undefined) return undefined;
+    const { revision, prunedRevision } = stateMachine;
     const { clusterId, nodeId, leaderId, term, formatLevel, members } = hello;
-    return { clusterId, nodeId, leaderId, term, revision, formatLevel, members };
+    return {
+      clusterId,
+      nodeId,
+      leaderId,
+      term,
+      revision,
+      oldestWatchRevision: prunedRevision + 1,
+      formatLevel,
+      members,
+    };
   }
 
   status(): ReturnType<Backend['status']> {

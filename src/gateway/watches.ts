@@ -4,6 +4,7 @@
 import { KvorumError } from '../base/errors.js';
 import { errorOf } from '../client/engine/retry-policy.js';
 import { rejectedStream, validateStreamRequest } from '../client/engine/streams.js';
+import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import {
@@ -12,10 +13,19 @@ import {
   encodeWatchRequest,
   watchTopic,
 } from '../wire/clients/watches.js';
-import type { WatchHandle, WatchReader, WatchRequest } from './backend.js';
+import type { WatchEvent, WatchHandle, WatchReader, WatchRequest } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
 import { checked } from './validation.js';
+
+/** Watches of the same keys get the same payload, which is decoded once for all of them. */
+const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
+
+function eventsOf(payload: Uint8Array): readonly WatchEvent[] {
+  let events = decodedPayloads.get(payload);
+  if (events === undefined) decodedPayloads.set(payload, (events = decodeWatchFrames(payload)));
+  return events;
+}
 
 class LocalWatch implements WatchHandle {
   readonly requestId: number;
@@ -25,6 +35,8 @@ class LocalWatch implements WatchHandle {
   /** Bytes that the reader has received and not consumed. */
   private heldBytes = 0;
   private isEnded = false;
+  /** Frames that the node has sent and the reader has not received. */
+  queuedFrames = 0;
 
   constructor(context: GatewayContext, caller: PrincipalCaller, reader: WatchReader) {
     this.requestId = ++caller.lastId;
@@ -40,6 +52,11 @@ class LocalWatch implements WatchHandle {
     this.context.node.local.credit(this.caller, { kind: 'streamCredit', requestId: this.requestId, bytes });
   }
 
+  syncedRevision(): Revision | undefined {
+    if (this.isEnded || this.queuedFrames > 0) return undefined;
+    return this.context.node.local.syncedRevision(this.caller, this.requestId);
+  }
+
   close(): void {
     if (this.isEnded) return;
     const { caller, requestId } = this;
@@ -49,6 +66,7 @@ class LocalWatch implements WatchHandle {
   }
 
   deliver(frame: StreamData | StreamEnd): void {
+    this.queuedFrames--;
     if (this.isEnded) return;
     if (frame.kind === 'streamEnd') {
       this.isEnded = true;
@@ -57,7 +75,7 @@ class LocalWatch implements WatchHandle {
     }
     this.heldBytes += frame.payload.length;
     try {
-      this.reader.events(decodeWatchFrames(frame.payload), frame.payload.length);
+      this.reader.events(eventsOf(frame.payload), frame.payload.length);
     } catch (cause) {
       // One reader's failure must not cost the other watches of this step their events.
       this.close();
@@ -84,12 +102,14 @@ export class Watches {
     const argument = this.isClosed ? stoppedError() : argumentOf(request, creditBytes);
     if (argument instanceof KvorumError) {
       const ended = { data: () => undefined, end: () => reader.end(argument) };
-      return rejectedStream(argument, ended, (callback) => env.timers.defer(callback));
+      const handle = rejectedStream(argument, ended, (callback) => env.timers.defer(callback));
+      return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };
     }
     const caller = this.callers.of(principal);
     const watch = new LocalWatch(this.context, caller, reader);
     const { requestId } = watch;
     caller.streams.set(requestId, (frame) => {
+      watch.queuedFrames++;
       if (this.queue.push({ watch, frame }) === 1) env.timers.defer(() => this.deliver());
     });
     node.local.openStream(caller, {

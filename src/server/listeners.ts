@@ -22,6 +22,8 @@ export interface ListenerOptions {
   readonly listen: string;
   /** The host:port of a separate health check listener, if any. */
   readonly health: string | undefined;
+  /** A second host:port for the main endpoint, if any. */
+  readonly alsoListen?: string | undefined;
   readonly tls: TlsConfig | undefined;
   readonly passphrase: string | undefined;
   readonly isInsecure: boolean;
@@ -49,6 +51,8 @@ export class Listeners {
   readonly isOpen: boolean;
   private readonly options: ListenerOptions;
   private readonly parts: ListenerParts;
+  /** The address that makes the node open, if one does. */
+  private readonly openAddress: string | undefined;
   private health: HealthListener | undefined;
 
   /** `loaded` is the result of `loadTls` for these options. */
@@ -57,7 +61,9 @@ export class Listeners {
     const { limits, report, routes } = parts;
     this.options = options;
     this.parts = parts;
-    this.isOpen = tls?.clients !== 'required' && !isLoopback(listen);
+    const exposed = [listen, options.alsoListen ?? listen].find((address) => !isLoopback(address));
+    this.openAddress = tls?.clients === 'required' ? undefined : exposed;
+    this.isOpen = this.openAddress !== undefined;
     this.network = new WebSocketNetwork({
       ...splitAddress(listen),
       report,
@@ -82,15 +88,19 @@ export class Listeners {
   get trouble(): string {
     const own = this.certificates?.trouble ?? '';
     if (own !== '' || !this.isOpen) return own;
-    return `client authentication is off: anyone who can reach ${this.options.listen} has full access`;
+    return `client authentication is off: anyone who can reach ${this.openAddress} has full access`;
   }
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
   async listen(): Promise<void> {
-    const { listen, health } = this.options;
+    const { listen, alsoListen, health } = this.options;
     const { report, limits, routes } = this.parts;
     await listenWhenResolvable(() => this.network.listen(), listen, report);
-    if (this.isOpen) report({ kind: 'listensInTheOpen', listen });
+    if (alsoListen !== undefined) {
+      const { host, port } = splitAddress(alsoListen);
+      await listenWhenResolvable(() => this.network.listenAlso(host, port), alsoListen, report);
+    }
+    if (this.openAddress !== undefined) report({ kind: 'listensInTheOpen', listen: this.openAddress });
     if (health === undefined) return;
     const all = routes();
     const pages = Object.fromEntries(healthPaths.map((path) => [path, all[path] ?? {}]));
@@ -116,6 +126,7 @@ export class Listeners {
 export function loadTls(options: ListenerOptions): LoadedTls | undefined {
   const { nodeId, listen, tls, isInsecure } = options;
   checkExposure(listen, tls !== undefined, isInsecure);
+  if (options.alsoListen !== undefined) checkExposure(options.alsoListen, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
   const version = versionOf(tls, nodeId);
   return { policy: readTlsPolicy(options, tls, startupEarlyMs), version };

@@ -20,6 +20,7 @@ import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressProblem } from './config/address.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
+import { etcdListenOf } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
@@ -141,7 +142,8 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   const listen = listenOf(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
-  const reached = { nodeId, listen, health, tls: cluster.tls, passphrase, isInsecure };
+  const alsoListen = etcdListenOf(cluster.etcd, listen);
+  const reached = { nodeId, listen, alsoListen, health, tls: cluster.tls, passphrase, isInsecure };
   const tls = loadTls(reached);
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   try {
@@ -436,6 +438,7 @@ function reload(
     if (cluster.name !== started.cluster.name) settings.push('name');
     if (!isDeepStrictEqual(cluster.tls, started.cluster.tls)) settings.push('tls');
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
+    if (!isDeepStrictEqual(cluster.etcd, started.cluster.etcd)) settings.push('etcd');
     report({ kind: 'clusterFileRead' });
     if (settings.length > 0) report({ kind: 'settingsNeedRestart', settings });
     return cluster;

@@ -72,6 +72,11 @@ export const etcdErrors = {
   deadlineExceeded: new EtcdError(grpcCodes.DEADLINE_EXCEEDED, 'context deadline exceeded'),
 } as const;
 
+export const originRefused = new EtcdError(
+  grpcCodes.PERMISSION_DENIED,
+  'kvorum: web pages may not use the etcd API (the request has an Origin header)',
+);
+
 const byCode: Readonly<Partial<Record<ErrorCode, EtcdError>>> = {
   TOO_LARGE: etcdErrors.requestTooLarge,
   LEASE_NOT_FOUND: etcdErrors.leaseNotFound,

@@ -135,6 +135,12 @@ export class LocalCallers {
     this.options.contain(() => this.options.dispatcher.streams.close(link, frame));
   }
 
+  /** See `StreamSource.syncedRevision`. */
+  syncedRevision(caller: StreamCaller, requestId: number): number | undefined {
+    const link = this.links.get(caller);
+    return link === undefined ? undefined : this.options.dispatcher.streams.syncedRevision(link, requestId);
+  }
+
   /** The caller's `writableBytes` is positive again. */
   drained(caller: Caller): void {
     const link = this.links.get(caller);

@@ -25,6 +25,8 @@ export interface StreamSource {
    * time slice. Throwing a `KvorumError` ends the stream with its code.
    */
   next(): Uint8Array | undefined;
+  /** For a source that follows history: the revision through which `next` has returned everything, if it is the latest. */
+  syncedRevision?(): number | undefined;
   /** Called once when the stream is over. No call follows it. */
   close(): void;
 }
@@ -191,6 +193,11 @@ export class Streams {
     }
     stream.creditBytes = creditBytes;
     this.changed(stream);
+  }
+
+  /** See `StreamSource.syncedRevision`. `undefined` for a stream that is not open. */
+  syncedRevision(caller: StreamCaller, requestId: number): number | undefined {
+    return this.readers.get(caller)?.streams.get(requestId)?.source?.syncedRevision?.();
   }
 
   /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */

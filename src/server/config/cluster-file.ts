@@ -15,6 +15,7 @@ import { identityAt, isName, nameRule } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
+import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
 import { membersMax } from './members.js';
 import { divideMemory } from './memory-budget.js';
@@ -44,6 +45,8 @@ export interface ClusterConfig {
   readonly tls?: TlsConfig | undefined;
   /** The settings of the HTTP API, which is on by default. */
   readonly http?: HttpConfig | undefined;
+  /** The settings of the etcd API, which is on by default. */
+  readonly etcd?: EtcdConfig | undefined;
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
@@ -100,6 +103,7 @@ const clusterFile = z.strictObject({
   leaderLease: z.boolean().optional(),
   ...groups,
   http: httpFields.optional(),
+  etcd: etcdFields.optional(),
 });
 
 /**
@@ -135,6 +139,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === undefined) return Object.keys(clusterFile.shape);
   if (part === 'members') return Object.keys(clusterFile.shape.members.element.shape);
   if (part === 'tls') return Object.keys(tlsFields.shape);
+  if (part === 'etcd') return Object.keys(etcdFields.shape);
   if (part === 'http') return Object.keys(httpFields.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
   return settings === undefined ? [] : Object.keys(settings);
@@ -235,6 +240,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     node,
     tls: tlsOf(parsed.data, source),
     http: parsed.data.http,
+    etcd: parsed.data.etcd,
   };
 }
 

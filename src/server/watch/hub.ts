@@ -107,6 +107,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return { live: this.liveCount, behind: this.watchers.length - this.liveCount };
   }
 
+  get syncedThrough(): Revision | undefined {
+    return this.isStalled ? undefined : this.liveThrough;
+  }
+
   open(argument: Uint8Array, out: StreamOut, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
     const request = decodeWatchRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);

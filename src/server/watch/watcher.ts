@@ -60,6 +60,8 @@ export interface WatcherOwner {
   /** The watcher's stream has asked for a payload. */
   onRead(watcher: Watcher): void;
   closed(watcher: Watcher): void;
+  /** The revision through which synced watchers have received everything; `undefined` while the node is stalled. */
+  readonly syncedThrough: Revision | undefined;
 }
 
 /** The buffer limit per watcher, equal to one page of history. One more payload may exceed it. */
@@ -135,6 +137,10 @@ export class Watcher implements StreamSource {
     if (next !== undefined) this.release(next.payload);
     this.owner.onRead(this);
     return next?.payload.bytes;
+  }
+
+  syncedRevision(): Revision | undefined {
+    return this.progress.kind === 'live' && this.isIdle ? this.owner.syncedThrough : undefined;
   }
 
   close(): void {

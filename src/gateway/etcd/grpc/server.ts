@@ -14,7 +14,7 @@ import type { Clock } from '../../../base/env.js';
 import { mebibyte } from '../../../base/settings.js';
 import { principalOf, type Principal } from '../../../server/api/caller.js';
 import type { Http2Connection } from '../../../transport/http2-connection.js';
-import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError } from '../errors.js';
 import { grpcPathOf, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
 import { GrpcExchange, rejectStream } from './exchange.js';
@@ -43,10 +43,6 @@ export const grpcLimits = {
 };
 
 const methodsByPath = new Map(methodNames.map((name) => [grpcPathOf(name), name]));
-const originRefused = new EtcdError(
-  grpcCodes.PERMISSION_DENIED,
-  'kvorum: web pages may not use the etcd API (the request has an Origin header)',
-);
 
 interface Client {
   readonly connection: Http2Connection;

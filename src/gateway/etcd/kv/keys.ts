@@ -25,10 +25,6 @@ export function isOneKey({ start, end }: KeySpan): boolean {
   return end?.length === start.length + 1 && end === `${start}\0`;
 }
 
-export function contains({ start, end }: KeySpan, key: ByteString): boolean {
-  return key >= start && (end === undefined || key < end);
-}
-
 export function keyValueOf(record: KeyRecord, keysOnly = false): KeyValue {
   return {
     key: record.key,
@@ -38,4 +34,27 @@ export function keyValueOf(record: KeyRecord, keysOnly = false): KeyValue {
     value: keysOnly ? undefined : record.value,
     lease: record.leaseId,
   };
+}
+
+/** The memory that a record takes in a response, including its objects. */
+export function heldBytesOf({ key, value }: KeyRecord): number {
+  return key.length + value.length + 128;
+}
+
+/** The exact size of `keyValueOf(record, keysOnly)` as a field of a protobuf message. */
+export function encodedBytesOf(record: KeyRecord, keysOnly: boolean): number {
+  const { key, value, createRevision, modRevision, version, leaseId } = record;
+  const valueBytes = keysOnly ? 0 : value.length;
+  let bytes = key.length + valueBytes;
+  for (const number of [key.length, valueBytes, createRevision, modRevision, version, leaseId]) {
+    bytes += tagAndVarintBytes(number);
+  }
+  return bytes + tagAndVarintBytes(bytes);
+}
+
+/** A zero is not encoded. */
+function tagAndVarintBytes(number: number): number {
+  let bytes = number === 0 ? 0 : 1;
+  for (let rest = number; rest >= 1; rest /= 128) bytes++;
+  return bytes;
 }

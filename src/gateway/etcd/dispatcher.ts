@@ -1,0 +1,136 @@
+// Routes calls to their handlers. A handler runs only once the cluster can serve the etcd API: the format
+// level is high enough, the store has a revision, and there is a leader if the client requires one.
+
+import { etcdLevel } from '../../kv/format-level.js';
+import type { Principal } from '../backend.js';
+import type { EtcdContext } from './context.js';
+import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
+import { grpcPathOf, methods, type MethodName, type RequestOf, type ResponseOf } from './proto/methods.js';
+import type { EtcdCall, EtcdServer, Handlers, ResponseStream, UnaryResult } from './service.js';
+
+export interface DispatcherOptions {
+  readonly context: EtcdContext;
+  readonly handlers: Handlers;
+  /** Resolves the caller from its token and certificate, or throws. Default: the certificate's principal. */
+  readonly authenticate?: ((name: MethodName, call: EtcdCall) => Principal | Promise<Principal>) | undefined;
+  /** Called for an error that indicates a bug or a failing disk. */
+  readonly onInternalError: (name: MethodName, error: unknown) => void;
+}
+
+type AnyHandler = (input: unknown, call: EtcdCall, out?: unknown) => unknown;
+
+const leaderPollMs = 10;
+
+export class Dispatcher implements EtcdServer {
+  private readonly options: DispatcherOptions;
+  /** Fails each open stream. */
+  private readonly streams = new Set<(error: EtcdError) => void>();
+  private isClosed = false;
+
+  constructor(options: DispatcherOptions) {
+    this.options = options;
+  }
+
+  async unary<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    call: EtcdCall,
+  ): Promise<UnaryResult<Name>> {
+    try {
+      const handler = this.handlerOf(name);
+      await this.admit(name, call);
+      return (await handler(request, call)) as UnaryResult<Name>;
+    } catch (error) {
+      throw this.statusOf(name, error);
+    } finally {
+      this.options.context.release(call);
+    }
+  }
+
+  async stream<Name extends MethodName>(
+    name: Name,
+    requests: AsyncIterable<RequestOf<Name>>,
+    call: EtcdCall,
+    out: ResponseStream<ResponseOf<Name>>,
+  ): Promise<void> {
+    let fail: (error: EtcdError) => void = () => undefined;
+    const stopped = new Promise<never>((_resolve, reject) => this.streams.add((fail = reject)));
+    try {
+      await Promise.race([this.runStream(name, requests, call, out), stopped]);
+    } catch (error) {
+      throw this.statusOf(name, error);
+    } finally {
+      this.streams.delete(fail);
+    }
+  }
+
+  /** Ends all streams and rejects further calls, so that clients move to another node. */
+  close(): void {
+    this.isClosed = true;
+    for (const fail of this.streams) fail(etcdErrors.stopped);
+  }
+
+  private async runStream(
+    name: MethodName,
+    requests: AsyncIterable<unknown>,
+    call: EtcdCall,
+    out: unknown,
+  ): Promise<unknown> {
+    const handler = this.handlerOf(name);
+    await this.admit(name, call);
+    if (methods[name].kind === 'bidi') return handler(requests, call, out);
+    for await (const request of requests) return handler(request, call, out);
+    throw new EtcdError(grpcCodes.INTERNAL, `grpc: ${grpcPathOf(name)} needs one request message`);
+  }
+
+  private handlerOf(name: MethodName): AnyHandler {
+    const handler = this.options.handlers[name];
+    if (handler !== undefined) return handler as AnyHandler;
+    throw new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${grpcPathOf(name)} is not supported`);
+  }
+
+  private async admit(name: MethodName, call: EtcdCall): Promise<void> {
+    if (name.startsWith('Health.')) return;
+    if (this.isClosed) throw etcdErrors.stopped;
+    const { context, authenticate } = this.options;
+    const cluster = context.backend.cluster();
+    if (call.requiresLeader && cluster?.leaderId === undefined) await this.awaitLeader(call);
+    const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdLevel && cluster.revision > 0;
+    if (!isPrepared) await this.checkFormatLevel(call);
+    if (authenticate !== undefined) call.principal = await authenticate(name, call);
+    if (!isPrepared && context.cluster().revision === 0) await this.beginRevisions(call);
+  }
+
+  private async awaitLeader(call: EtcdCall): Promise<void> {
+    const { context } = this.options;
+    const endMs = Math.min(context.nowMs() + context.settings.electionTimeoutMs, call.deadlineMs);
+    while (context.backend.cluster()?.leaderId === undefined) {
+      if (call.isCancelled || context.nowMs() >= endMs) throw etcdErrors.noLeader;
+      await context.sleep(leaderPollMs);
+    }
+  }
+
+  private async checkFormatLevel(call: EtcdCall): Promise<void> {
+    const { context } = this.options;
+    // A node that has just started may not have applied the upgrade yet.
+    await context.backend.readIndex(context.step(call));
+    const { formatLevel } = context.cluster();
+    if (formatLevel >= etcdLevel) return;
+    const message = `kvorum: the etcd API needs format level ${etcdLevel}, but the cluster is at ${formatLevel}; update every node and run kvorum upgrade`;
+    throw new EtcdError(grpcCodes.FAILED_PRECONDITION, message);
+  }
+
+  /** etcd's clients read revision 0 as "the latest", so no response may report it. */
+  private async beginRevisions(call: EtcdCall): Promise<void> {
+    const { context } = this.options;
+    const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
+    const { revision } = await context.backend.execute(command, context.step(call));
+    await context.backend.waitForRevision(revision, context.step(call));
+  }
+
+  private statusOf(name: MethodName, error: unknown): EtcdError {
+    const status = toEtcdError(error);
+    if (status !== error && status.code === grpcCodes.INTERNAL) this.options.onInternalError(name, error);
+    return status;
+  }
+}

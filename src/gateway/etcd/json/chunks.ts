@@ -1,0 +1,76 @@
+// The response of a streaming call to the JSON gateway, between the handler that sends messages and the
+// connection that takes them as it can. Each chunk is one message, because etcd3gw parses chunk by chunk.
+
+import type { ResponseStream } from '../service.js';
+
+const unsentBytesMax = 262_144;
+
+export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIterable<Uint8Array> {
+  /** Patroni ignores `canceled`, and would keep a stale cache if the response stayed open. */
+  readonly endsWhenIdle = true;
+  private readonly format: (response: Response) => unknown;
+  private chunks: Buffer[] = [];
+  private unsentBytes = 0;
+  private isEnded = false;
+  private wakeReader: (() => void) | undefined;
+  private readonly drainWaiters: (() => void)[] = [];
+
+  constructor(format: (response: Response) => unknown) {
+    this.format = format;
+  }
+
+  get isEmpty(): boolean {
+    return this.unsentBytes === 0;
+  }
+
+  get isWritable(): boolean {
+    return this.unsentBytes < unsentBytesMax;
+  }
+
+  send(response: Response): void {
+    if (!this.isEnded) this.push(this.format(response));
+  }
+
+  drained(): Promise<void> {
+    if (this.isEnded || this.isWritable) return Promise.resolve();
+    return new Promise((resolve) => this.drainWaiters.push(resolve));
+  }
+
+  /** Ends the stream after its unsent chunks, and after `last` if it is given. */
+  end(last?: unknown): void {
+    if (last !== undefined && !this.isEnded) this.push(last);
+    this.isEnded = true;
+    this.wakeReader?.();
+    this.wakeWriters();
+  }
+
+  /** Resolves when there is a chunk, or the stream has ended. */
+  readable(): Promise<void> {
+    if (this.chunks.length > 0 || this.isEnded) return Promise.resolve();
+    return new Promise((resolve) => (this.wakeReader = resolve));
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
+    while (this.chunks.length > 0 || !this.isEnded) {
+      await this.readable();
+      const { chunks } = this;
+      this.chunks = [];
+      for (const chunk of chunks) {
+        yield chunk;
+        this.unsentBytes -= chunk.length;
+      }
+      if (this.isWritable) this.wakeWriters();
+    }
+  }
+
+  private push(json: unknown): void {
+    const chunk = Buffer.from(`${JSON.stringify(json)}\n`);
+    this.chunks.push(chunk);
+    this.unsentBytes += chunk.length;
+    this.wakeReader?.();
+  }
+
+  private wakeWriters(): void {
+    for (const wake of this.drainWaiters.splice(0)) wake();
+  }
+}

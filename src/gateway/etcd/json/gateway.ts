@@ -1,0 +1,158 @@
+// etcd's JSON gateway: every method as a POST under `/v3/`, and the pages `/version` and `/health`.
+
+import { STATUS_CODES } from 'node:http';
+import { assert } from '../../../base/assert.js';
+import type { ApiRequest, ApiResponse } from '../../../base/http.js';
+import { principalOf } from '../../../server/api/caller.js';
+import type { Backend } from '../../backend.js';
+import { etcdVersion } from '../context.js';
+import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError, type GrpcCode } from '../errors.js';
+import { parseTimeout } from '../grpc/framing.js';
+import { encodeMessage } from '../proto/binary.js';
+import { fromJson, toJson } from '../proto/json.js';
+import { methodNames, methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { RequestQueue } from '../request-queue.js';
+import { EtcdCall, PartedResponse, requestBytesMax, type EtcdServer } from '../service.js';
+import { parseBody } from './body.js';
+import { ChunkStream } from './chunks.js';
+
+type Request = RequestOf<MethodName>;
+
+const bodyBytesMax = 3 * 1_048_576;
+const headers = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
+const methodsByPath = new Map(
+  methodNames.flatMap((name) => methods[name].jsonPaths.map((path) => [path, name] as const)),
+);
+const httpStatuses: Readonly<Partial<Record<GrpcCode, number>>> = {
+  [grpcCodes.INVALID_ARGUMENT]: 400,
+  [grpcCodes.FAILED_PRECONDITION]: 400,
+  [grpcCodes.OUT_OF_RANGE]: 400,
+  [grpcCodes.UNAUTHENTICATED]: 401,
+  [grpcCodes.PERMISSION_DENIED]: 403,
+  [grpcCodes.NOT_FOUND]: 404,
+  [grpcCodes.RESOURCE_EXHAUSTED]: 429,
+  [grpcCodes.UNIMPLEMENTED]: 501,
+  [grpcCodes.UNAVAILABLE]: 503,
+};
+const notFound = new EtcdError(grpcCodes.NOT_FOUND, 'Not Found');
+const wrongMethod = new EtcdError(grpcCodes.UNIMPLEMENTED, 'Method Not Allowed');
+const severalRequests = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  'invalid JSON request: this method takes one object',
+);
+
+export class JsonGateway {
+  private readonly server: EtcdServer;
+  private readonly backend: Pick<Backend, 'env' | 'readiness'>;
+
+  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'readiness'>) {
+    this.server = server;
+    this.backend = backend;
+  }
+
+  async handle(request: ApiRequest): Promise<ApiResponse> {
+    try {
+      // Browsers send Origin with every POST. Without this check, any web page could write to a local node.
+      if (request.headers['origin'] !== undefined) throw originRefused;
+      if (request.path === '/version' || request.path === '/health') return await this.servePage(request);
+      const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
+      if (name === undefined) throw notFound;
+      if (request.method !== 'POST') throw wrongMethod;
+      request.admit();
+      const messages = requestsOf(name, await request.body(bodyBytesMax));
+      const call = this.callOf(request);
+      return await (methods[name].kind === 'unary'
+        ? this.serveUnary(name, messages, call)
+        : this.serveStream(name, messages, call));
+    } catch (error) {
+      const { code, message } = toEtcdError(error);
+      // Older clients read `error`, newer ones `message` (patroni#3525).
+      return respond(httpStatusOf(code), { error: message, code, message });
+    }
+  }
+
+  private async servePage({ method, path }: ApiRequest): Promise<ApiResponse> {
+    if (method !== 'GET' && method !== 'HEAD') throw wrongMethod;
+    if (path === '/version')
+      return respond(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
+    const reason = await this.backend.readiness();
+    return respond(reason === undefined ? 200 : 503, {
+      health: String(reason === undefined),
+      reason: reason ?? '',
+    });
+  }
+
+  private callOf(request: ApiRequest): EtcdCall {
+    const header = (name: string): string | undefined => request.headers[name]?.toString();
+    const call = new EtcdCall({
+      principal: principalOf(request.identity),
+      token: header('grpc-metadata-token') ?? header('authorization'),
+      address: request.remote.address,
+      requiresLeader: header('grpc-metadata-hasleader') === 'true',
+      deadlineMs: this.backend.env.clock.nowMs() + parseTimeout(header('grpc-timeout')),
+    });
+    if (request.signal.aborted) call.cancel();
+    else request.signal.addEventListener('abort', () => call.cancel());
+    return call;
+  }
+
+  private async serveUnary(
+    name: MethodName,
+    [message]: readonly Request[],
+    call: EtcdCall,
+  ): Promise<ApiResponse> {
+    const result = await this.server.unary(name, message ?? fromJson(methods[name].request, {}), call);
+    assert(!(result instanceof PartedResponse), 'the JSON gateway accepts no response in parts');
+    return respond(200, toJson(methods[name].response, result));
+  }
+
+  /** The status line waits for the first message, so that an immediate failure has its HTTP status. */
+  private async serveStream(
+    name: MethodName,
+    messages: readonly Request[],
+    call: EtcdCall,
+  ): Promise<ApiResponse> {
+    const { kind, request, response } = methods[name];
+    const requests = new RequestQueue<Request>();
+    for (const message of messages) requests.push(message);
+    if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
+    requests.end();
+    const out = new ChunkStream((message: ResponseOf<MethodName>) => ({ result: toJson(response, message) }));
+    let status = 200;
+    const fail = ({ code, message }: EtcdError): void => {
+      const http_code = httpStatusOf(code);
+      if (out.isEmpty) status = http_code;
+      out.end({ error: { grpc_code: code, code, http_code, message, http_status: STATUS_CODES[http_code] } });
+    };
+    // The signal also aborts when the node stops, and the client may then still be reading.
+    const abort = (): void => {
+      requests.discard();
+      fail(etcdErrors.stopped);
+    };
+    if (call.isCancelled) abort();
+    else call.signal.addEventListener('abort', abort);
+    void this.server
+      .stream(name, requests, call, out)
+      .then(() => out.end(), fail)
+      .finally(() => call.cancel());
+    await out.readable();
+    return { status, headers, stream: out };
+  }
+}
+
+function requestsOf(name: MethodName, body: Uint8Array): Request[] {
+  const { kind, request } = methods[name];
+  const messages = parseBody(body).map((json) => fromJson(request, json));
+  if (messages.length > 1 && kind !== 'bidi') throw severalRequests;
+  const isTooLarge = (message: Request): boolean => encodeMessage(request, message).length > requestBytesMax;
+  if (body.length > requestBytesMax && messages.some(isTooLarge)) throw etcdErrors.requestTooLarge;
+  return messages;
+}
+
+function httpStatusOf(code: GrpcCode): number {
+  return httpStatuses[code] ?? 500;
+}
+
+function respond(status: number, json: unknown): ApiResponse {
+  return { status, headers, body: JSON.stringify(json) };
+}

@@ -1,0 +1,70 @@
+// Translates the compares of etcd's transactions, and evaluates them for transactions that only read.
+
+import { kvLimits, type CompareNumber, type CompareValue, type Relation } from '../../../kv/commands.js';
+import { numberHolds, valueHolds } from '../../../kv/operations/transactions/compare.js';
+import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
+import type { Message } from '../proto/schema.js';
+import { isOneKey, spanOf } from './keys.js';
+import type { View } from './view.js';
+
+export type KeyCompare = CompareNumber | CompareValue;
+
+const relations = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const satisfies Record<
+  string,
+  Relation
+>;
+const targets = {
+  VERSION: ['version', 'version'],
+  CREATE: ['createRevision', 'create_revision'],
+  MOD: ['modRevision', 'mod_revision'],
+  LEASE: ['leaseId', 'lease'],
+} as const;
+const invalidCompare = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  'kvorum: a compare has an unknown result or target',
+);
+
+/** Returns `undefined` for a compare that is always true. */
+export function compareOf(compare: Message<'Compare'>): KeyCompare | undefined {
+  const { key, result, target } = compare;
+  if (key === '') throw etcdErrors.emptyKey;
+  if (typeof result === 'number' || typeof target === 'number') throw invalidCompare;
+  const relation = relations[result];
+  const span = spanOf(key, compare.range_end);
+  const of = span === undefined ? key.slice(0, kvLimits.keyBytesMax) : isOneKey(span) ? span.start : span;
+  const never = { kind: 'version', of, relation: '<', number: 0 } as const;
+  if (target === 'VALUE') {
+    return span === undefined
+      ? never
+      : { kind: 'value', of, relation, value: compare.value ?? new Uint8Array(0) };
+  }
+  const [kind, field] = targets[target];
+  const translated = { kind, of, relation, number: compare[field] ?? 0 };
+  if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number))
+    return translated;
+  // Every key compares to a number that kvorum cannot store in the same way as a missing key does.
+  return numberHolds(translated, undefined) ? undefined : never;
+}
+
+export async function allHold(view: View, compares: readonly KeyCompare[]): Promise<boolean> {
+  for (const compare of compares) if (!(await holds(view, compare))) return false;
+  return true;
+}
+
+async function holds(view: View, compare: KeyCompare): Promise<boolean> {
+  const { of } = compare;
+  const span = typeof of === 'string' ? { start: of, end: `${of}\0` } : of;
+  let isEmpty = true;
+  for await (const page of view.scan(span, {
+    reverse: false,
+    keysOnly: compare.kind !== 'value',
+    limit: Infinity,
+  })) {
+    for (const record of page) {
+      isEmpty = false;
+      if (!(compare.kind === 'value' ? valueHolds(compare, record.value) : numberHolds(compare, record)))
+        return false;
+    }
+  }
+  return !isEmpty || (compare.kind !== 'value' && numberHolds(compare, undefined));
+}

@@ -1,0 +1,210 @@
+// Evaluates etcd's Range request on a view: filters, sorting, the limit and the count.
+
+import { asBuffer } from '../../../base/bytes.js';
+import type { KeyRecord, KeySpan } from '../../../kv/commands.js';
+import type { Header } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import { encodeMessage } from '../proto/binary.js';
+import type { Message, MessageInit } from '../proto/schema.js';
+import { PartedResponse } from '../service.js';
+import type { Counts } from './counts.js';
+import { encodedBytesOf, heldBytesOf, keyValueOf, spanOf } from './keys.js';
+import { spanAfter, View } from './view.js';
+
+export type RangeRequest = Message<'RangeRequest'>;
+export type RangeResponse = MessageInit<'RangeResponse'>;
+
+export interface RangeResult {
+  /** The selected records, except those of `unread`. */
+  readonly records: readonly KeyRecord[];
+  readonly more: boolean;
+  readonly count: number;
+  /** The rest of a large result, which was measured and must be read again to be sent. */
+  readonly unread?: { readonly span: KeySpan; readonly length: number; readonly bytes: number } | undefined;
+}
+
+/** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
+export const keptBytesMax = 4 * 1_048_576;
+const partRecordsMax = 1_000;
+
+export function checkRange({ key, sort_order, sort_target }: RangeRequest): void {
+  if (key === '') throw etcdErrors.emptyKey;
+  if (typeof sort_order === 'number' || typeof sort_target === 'number') throw etcdErrors.invalidSortOption;
+}
+
+/** `latest` is the view of the present. A request that names a revision reads that revision instead. */
+export function viewFor(request: RangeRequest, latest: View): View {
+  if (request.revision <= 0) return latest;
+  if (request.revision > latest.revision) throw etcdErrors.futureRevision;
+  return new View(latest.context, latest.call, request.revision);
+}
+
+export async function readRange(
+  view: View,
+  request: RangeRequest,
+  counts: Counts,
+  bytesMax = Infinity,
+): Promise<RangeResult> {
+  const span = spanOf(request.key, request.range_end);
+  if (span === undefined) {
+    // A compacted revision is an error even if no key is selected.
+    if (request.revision > 0) await view.count({ start: '\0', end: '\0', revision: view.revision });
+    return { records: [], more: false, count: 0 };
+  }
+  if (request.count_only) return { records: [], more: false, count: await countOnly(view, span, counts) };
+  return request.sort_target === 'KEY'
+    ? readInKeyOrder(view, span, request, counts, bytesMax)
+    : readSorted(view, span, request);
+}
+
+/** Reads first, because a remembered count would skip the checks of compaction and permissions. */
+async function countOnly(view: View, span: KeySpan, counts: Counts): Promise<number> {
+  let found = 0;
+  for await (const page of view.scan(span, { reverse: false, keysOnly: true, limit: 2 }))
+    found += page.length;
+  return found < 2 ? found : counts.count(view, span);
+}
+
+async function readInKeyOrder(
+  view: View,
+  span: KeySpan,
+  request: RangeRequest,
+  counts: Counts,
+  bytesMax: number,
+): Promise<RangeResult> {
+  const { keys_only: keysOnly } = request;
+  const reverse = request.sort_order === 'DESCEND';
+  const limit = limitOf(request);
+  const records: KeyRecord[] = [];
+  const unread = { span, length: 0, bytes: 0 };
+  let keptBytes = 0;
+  /** Keys of the span up to and including `lastKey`, whether or not they pass the filters. */
+  let scanned = 0;
+  let lastKey = '';
+  let more = false;
+  // One record beyond the limit shows whether there are more.
+  const scanLimit = hasFilters(request) ? Infinity : limit + 1;
+  for await (const page of view.scan(span, { reverse, keysOnly, limit: scanLimit })) {
+    for (const record of page) {
+      const isSelected = passesFilters(request, record);
+      more = isSelected && records.length + unread.length === limit;
+      if (more) break;
+      scanned++;
+      lastKey = record.key;
+      if (!isSelected) continue;
+      if (keptBytes < bytesMax) {
+        view.context.hold(view.call, heldBytesOf(record));
+        keptBytes += heldBytesOf(record);
+        records.push(record);
+        if (keptBytes >= bytesMax) unread.span = spanAfter(span, record.key, reverse);
+      } else {
+        unread.length++;
+        unread.bytes += encodedBytesOf(record, keysOnly);
+      }
+    }
+    if (more) break;
+  }
+  const count = more ? await counts.count(view, span) : scanned;
+  if (more) counts.rememberRest(view, span, spanAfter(span, lastKey, reverse), count - scanned);
+  return { records, more, count, unread: unread.length > 0 ? unread : undefined };
+}
+
+/** Scans the whole span and keeps the best records. The sort is stable, so ties stay in key order. */
+async function readSorted(view: View, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
+  const limit = limitOf(request);
+  const compare = comparatorOf(request);
+  const keysOnly = request.keys_only && request.sort_target !== 'VALUE';
+  const records: KeyRecord[] = [];
+  let count = 0;
+  let selected = 0;
+  const keepBest = (): void => {
+    for (const dropped of records.sort(compare).splice(limit))
+      view.context.hold(view.call, -heldBytesOf(dropped));
+  };
+  for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
+    count += page.length;
+    for (const record of page) {
+      if (!passesFilters(request, record)) continue;
+      view.context.hold(view.call, heldBytesOf(record));
+      selected++;
+      // A copy, so that one kept value does not retain the memory of its whole page.
+      records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
+    }
+    if (records.length > limit) keepBest();
+  }
+  keepBest();
+  return { records, more: selected > limit, count };
+}
+
+function comparatorOf({ sort_target, sort_order }: RangeRequest): (a: KeyRecord, b: KeyRecord) => number {
+  const sign = sort_order === 'DESCEND' ? -1 : 1;
+  if (sort_target === 'VALUE') return (a, b) => sign * asBuffer(a.value).compare(b.value);
+  const field =
+    sort_target === 'VERSION' ? 'version' : sort_target === 'CREATE' ? 'createRevision' : 'modRevision';
+  return (a, b) => sign * (a[field] - b[field]);
+}
+
+function limitOf({ limit }: RangeRequest): number {
+  return limit > 0 ? limit : Infinity;
+}
+
+function hasFilters(request: RangeRequest): boolean {
+  const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request;
+  return (min_mod_revision || max_mod_revision || min_create_revision || max_create_revision) !== 0;
+}
+
+/** A bound of 0 is no bound. */
+export function passesFilters(request: RangeRequest, { modRevision, createRevision }: KeyRecord): boolean {
+  return (
+    modRevision >= request.min_mod_revision &&
+    modRevision <= (request.max_mod_revision || Infinity) &&
+    createRevision >= request.min_create_revision &&
+    createRevision <= (request.max_create_revision || Infinity)
+  );
+}
+
+export function rangeResponseOf(
+  header: Header,
+  request: RangeRequest,
+  { records, more, count }: RangeResult,
+): RangeResponse {
+  return { header, kvs: records.map((record) => keyValueOf(record, request.keys_only)), more, count };
+}
+
+/** A large response, which is encoded, and for its `unread` part also read, as the client receives it. */
+export function partedResponseOf(
+  header: Header,
+  request: RangeRequest,
+  result: RangeResult,
+  view: View,
+): PartedResponse<RangeResponse> {
+  const { records, more, count, unread } = result;
+  const { keys_only: keysOnly } = request;
+  let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (unread?.bytes ?? 0);
+  for (const record of records) byteLength += encodedBytesOf(record, keysOnly);
+  const partOf = (some: readonly KeyRecord[]): RangeResponse => ({
+    kvs: some.map((record) => keyValueOf(record, keysOnly)),
+  });
+  async function* parts(): AsyncGenerator<RangeResponse> {
+    yield { header };
+    for (let at = 0; at < records.length; at += partRecordsMax)
+      yield partOf(records.slice(at, at + partRecordsMax));
+    if (unread !== undefined) {
+      let left = unread.length;
+      const options = {
+        reverse: request.sort_order === 'DESCEND',
+        keysOnly,
+        limit: hasFilters(request) ? Infinity : left,
+      };
+      // Not the caller's view: once bytes have been sent, a compaction fails the call instead of restarting it.
+      for await (const page of new View(view.context, view.call, view.revision).scan(unread.span, options)) {
+        const selected = page.filter((record) => passesFilters(request, record)).slice(0, left);
+        yield partOf(selected);
+        left -= selected.length;
+        if (left === 0) break;
+      }
+    }
+    yield { more, count };
+  }
+  return new PartedResponse(byteLength, parts());
+}

@@ -1,0 +1,144 @@
+// etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
+
+import type { EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { EtcdCall, Handlers, UnaryResult } from '../service.js';
+import { Counts } from './counts.js';
+import { isOneKey, spanOf } from './keys.js';
+import {
+  checkRange,
+  keptBytesMax,
+  partedResponseOf,
+  passesFilters,
+  rangeResponseOf,
+  readRange,
+  viewFor,
+  type RangeRequest,
+  type RangeResponse,
+} from './range.js';
+import { runTxn } from './txn.js';
+import { readLatest, View } from './view.js';
+import {
+  checkNotLagging,
+  deleteOperationOf,
+  putOperationOf,
+  readAfterWrite,
+  readKeyValues,
+  rethrowPutError,
+} from './writes.js';
+
+export class KvService {
+  private readonly context: EtcdContext;
+  private readonly counts = new Counts();
+
+  constructor(context: EtcdContext) {
+    this.context = context;
+  }
+
+  get handlers(): Handlers {
+    return {
+      'KV.Range': (request, call) => this.range(request, call),
+      'KV.Put': (request, call) => this.put(request, call),
+      'KV.DeleteRange': (request, call) => this.deleteRange(request, call),
+      'KV.Txn': (request, call) => this.txn(request, call),
+      'KV.Compact': (request, call) => this.compact(request, call),
+    };
+  }
+
+  async range(request: RangeRequest, call: EtcdCall): Promise<UnaryResult<'KV.Range'>> {
+    const { context } = this;
+    checkRange(request);
+    const span = spanOf(request.key, request.range_end);
+    const isGet = span !== undefined && isOneKey(span) && !request.keys_only && !request.count_only;
+    if (isGet && request.revision <= 0) return this.get(span.start, request, call);
+    // Only a ReadIndex can show that a revision is in the future.
+    const isLocal = request.serializable && request.revision <= context.cluster().revision;
+    return readLatest(context, call, isLocal, async (latest) => {
+      const view = viewFor(request, latest);
+      const result = await readRange(view, request, this.counts, call.acceptsParts ? keptBytesMax : Infinity);
+      // Kubernetes watches from this revision, so it must be the one that was read.
+      const header = context.header(latest.revision);
+      const isParted = call.acceptsParts && call.heldBytes >= keptBytesMax;
+      return isParted
+        ? partedResponseOf(header, request, result, view)
+        : rangeResponseOf(header, request, result);
+    });
+  }
+
+  /** Reads the latest version of one key with a single query. */
+  private async get(key: string, request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
+    const { context } = this;
+    const query = request.serializable
+      ? ({
+          kind: 'get',
+          key,
+          consistency: { kind: 'serializable' },
+          minRevision: context.reportedRevision,
+        } as const)
+      : ({ kind: 'get', key } as const);
+    const { revision, record } = await context.backend.query(query, context.step(call));
+    const records = record !== undefined && passesFilters(request, record) ? [record] : [];
+    return rangeResponseOf(context.header(revision), request, {
+      records,
+      more: false,
+      count: record === undefined ? 0 : 1,
+    });
+  }
+
+  async put(request: RequestOf<'KV.Put'>, call: EtcdCall): Promise<ResponseOf<'KV.Put'>> {
+    const { context } = this;
+    const operation = putOperationOf(context, request);
+    if (request.prev_kv) checkNotLagging(context);
+    const { revision } = await context.backend
+      .execute({ kind: 'write', operation }, context.step(call))
+      .catch(rethrowPutError);
+    const header = context.header(revision);
+    if (!request.prev_kv) return { header };
+    const span = { start: request.key, end: `${request.key}\0` };
+    const before = new View(context, call, revision - 1);
+    const [previous] = await readAfterWrite(context, call, revision, () => readKeyValues(before, span));
+    return { header, prev_kv: previous };
+  }
+
+  async deleteRange(
+    request: RequestOf<'KV.DeleteRange'>,
+    call: EtcdCall,
+  ): Promise<ResponseOf<'KV.DeleteRange'>> {
+    const { context } = this;
+    if (request.key === '') throw etcdErrors.emptyKey;
+    const span = spanOf(request.key, request.range_end);
+    if (span === undefined)
+      return { header: context.header(await context.backend.readIndex(context.step(call))) };
+    if (request.prev_kv) checkNotLagging(context);
+    const command = { kind: 'write', operation: deleteOperationOf(span) } as const;
+    const { revision, count: deleted } = await context.backend.execute(command, context.step(call));
+    const header = context.header(revision);
+    if (!request.prev_kv || deleted === 0) return { header, deleted };
+    const before = new View(context, call, revision - 1);
+    return {
+      header,
+      deleted,
+      prev_kvs: await readAfterWrite(context, call, revision, () => readKeyValues(before, span)),
+    };
+  }
+
+  txn(request: RequestOf<'KV.Txn'>, call: EtcdCall): Promise<ResponseOf<'KV.Txn'>> {
+    return runTxn(this.context, this.counts, request, call);
+  }
+
+  async compact(request: RequestOf<'KV.Compact'>, call: EtcdCall): Promise<ResponseOf<'KV.Compact'>> {
+    const { context } = this;
+    if (request.revision <= 0) throw etcdErrors.compacted;
+    if (!Number.isSafeInteger(request.revision)) throw etcdErrors.futureRevision;
+    const operation = { kind: 'compact', revision: request.revision, keepsChanges: true } as const;
+    const { revision, count } = await context.backend.execute(
+      { kind: 'write', operation },
+      context.step(call),
+    );
+    if (count === 0) throw etcdErrors.compacted;
+    // A compaction has no revision to wait for, yet the client's next watch on this node must see it.
+    await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.step(call)));
+    return { header: context.header(revision) };
+  }
+}

@@ -1,0 +1,97 @@
+// Validates an etcd transaction and derives what goes into the log: its compares, its writes, and a `readable`
+// step for each range of a past revision. The ranges themselves are read from history afterwards.
+
+import { assertNever } from '../../../base/assert.js';
+import { transactionTooLarge } from '../../../client/engine/transaction-limits.js';
+import type { KeySpan, PutOperation, TransactionOperation, TransactionStep } from '../../../kv/commands.js';
+import { findDuplicateWrite } from '../../../kv/operations/transactions/duplicate-writes.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import type { Message } from '../proto/schema.js';
+import { compareOf, type KeyCompare } from './compare.js';
+import { spanOf } from './keys.js';
+import { checkRange, type RangeRequest } from './range.js';
+import { deleteOperationOf, putOperationOf } from './writes.js';
+
+export interface TxnPlan {
+  readonly kind: 'txn';
+  readonly compare: readonly KeyCompare[];
+  readonly success: readonly PlannedStep[];
+  readonly failure: readonly PlannedStep[];
+}
+
+export type LeafStep =
+  | { readonly kind: 'range'; readonly request: RangeRequest }
+  | { readonly kind: 'put'; readonly operation: PutOperation; readonly wantsPrevious: boolean }
+  | { readonly kind: 'delete'; readonly span: KeySpan | undefined; readonly wantsPrevious: boolean };
+
+export type PlannedStep = LeafStep | TxnPlan;
+
+/** As in etcd, the longest of the three lists counts, and a nested transaction has what its parent leaves. */
+export function planTxn(
+  context: EtcdContext,
+  request: Message<'TxnRequest'>,
+  operationsMax = context.settings.txnOpsMax,
+): TxnPlan {
+  const operations = Math.max(request.compare.length, request.success.length, request.failure.length);
+  if (operations > operationsMax) throw etcdErrors.tooManyOperations;
+  const plan = (op: Message<'RequestOp'>): PlannedStep => planStep(context, op, operationsMax - operations);
+  const compare = request.compare.flatMap((one) => compareOf(one) ?? []);
+  return { kind: 'txn', compare, success: request.success.map(plan), failure: request.failure.map(plan) };
+}
+
+function planStep(context: EtcdContext, op: Message<'RequestOp'>, operationsMax: number): PlannedStep {
+  const { request_range: range, request_put: put, request_delete_range: deletion, request_txn: txn } = op;
+  if (range !== undefined) {
+    checkRange(range);
+    return { kind: 'range', request: range };
+  }
+  if (put !== undefined)
+    return { kind: 'put', operation: putOperationOf(context, put), wantsPrevious: put.prev_kv };
+  if (txn !== undefined) return planTxn(context, txn, operationsMax);
+  if (deletion === undefined) throw etcdErrors.keyNotFound;
+  if (deletion.key === '') throw etcdErrors.emptyKey;
+  return { kind: 'delete', span: spanOf(deletion.key, deletion.range_end), wantsPrevious: deletion.prev_kv };
+}
+
+/** The steps of all branches. */
+export function allLeaves({ success, failure }: TxnPlan): LeafStep[] {
+  return [...success, ...failure].flatMap((step) => (step.kind === 'txn' ? allLeaves(step) : step));
+}
+
+/** Throws if the transaction exceeds kvorum's limits, or writes a key twice on any path. */
+export function operationOf(plan: TxnPlan): TransactionOperation {
+  const operation = transactionOf(plan);
+  const overLimit = transactionTooLarge(operation);
+  if (overLimit !== undefined)
+    throw 'bytes' in overLimit.details ? etcdErrors.requestTooLarge : etcdErrors.tooManyOperations;
+  if (findDuplicateWrite(operation) !== undefined) throw etcdErrors.duplicateKey;
+  return operation;
+}
+
+function transactionOf({ compare, success, failure }: TxnPlan): TransactionOperation {
+  return {
+    kind: 'transaction',
+    compare,
+    success: success.flatMap(loggedStepsOf),
+    failure: failure.flatMap(loggedStepsOf),
+  };
+}
+
+function loggedStepsOf(step: PlannedStep): TransactionStep[] {
+  switch (step.kind) {
+    case 'range': {
+      // Every replica must reject the whole transaction if this revision cannot be read (etcd#18667).
+      const revision = Math.min(step.request.revision, Number.MAX_SAFE_INTEGER);
+      return revision > 0 ? [{ kind: 'readable', revision }] : [];
+    }
+    case 'put':
+      return [step.operation];
+    case 'delete':
+      return step.span === undefined ? [] : [deleteOperationOf(step.span)];
+    case 'txn':
+      return [transactionOf(step)];
+    default:
+      return assertNever(step);
+  }
+}

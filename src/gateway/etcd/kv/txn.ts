@@ -1,0 +1,153 @@
+// Runs etcd's Txn. Without writes it is a read at one revision. Otherwise the cluster applies its compares and
+// writes at a revision T, and this node builds the response from its history: each step sees T-1 plus the
+// writes of the steps before it, never the present.
+
+import { assertNever } from '../../../base/assert.js';
+import type { Revision } from '../../../kv/commands.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import type { Message, MessageInit } from '../proto/schema.js';
+import type { EtcdCall } from '../service.js';
+import { allHold } from './compare.js';
+import type { Counts } from './counts.js';
+import { rangeResponseOf, readRange, viewFor } from './range.js';
+import { allLeaves, operationOf, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
+import { readLatest, View } from './view.js';
+import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError } from './writes.js';
+
+type TxnResponse = MessageInit<'TxnResponse'>;
+
+/** The branch that a transaction took. */
+interface Branch {
+  readonly kind: 'branch';
+  readonly succeeded: boolean;
+  readonly steps: readonly (LeafStep | Branch)[];
+}
+
+export async function runTxn(
+  context: EtcdContext,
+  counts: Counts,
+  request: Message<'TxnRequest'>,
+  call: EtcdCall,
+): Promise<TxnResponse> {
+  const plan = planTxn(context, request);
+  const leaves = allLeaves(plan);
+  if (leaves.some(({ kind }) => kind !== 'range')) return write(context, counts, plan, leaves, call);
+  const applied = context.cluster().revision;
+  // Only a ReadIndex can show that a revision is in the future.
+  const isLocal = (step: LeafStep): boolean =>
+    step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
+  return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {
+    const branch = await takeBranch(plan, ({ compare }) => allHold(view, compare));
+    const response = await new Responder(view, counts, view.revision, new Map()).respond(branch);
+    return { ...response, header: context.header(view.revision) };
+  });
+}
+
+async function write(
+  context: EtcdContext,
+  counts: Counts,
+  plan: TxnPlan,
+  leaves: readonly LeafStep[],
+  call: EtcdCall,
+): Promise<TxnResponse> {
+  const command = { kind: 'transaction', operation: operationOf(plan) } as const;
+  if (leaves.some(needsRead)) checkNotLagging(context);
+  const { revision, path, results } = await context.backend
+    .execute(command, context.step(call))
+    .catch(rethrowPutError);
+  const header = context.header(revision);
+  let reached = 0;
+  const branch = await takeBranch(plan, () => path[reached++] === '\x01');
+  const taken = leavesOf(branch);
+  // The deletes are the only logged steps that have results. These are missing if history was compacted.
+  const deletes = taken.filter((step) => step.kind === 'delete' && step.span !== undefined);
+  if (results.length !== deletes.length) throw etcdErrors.timedOut;
+  const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
+  const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
+  const view = new View(context, call, hasChanged ? revision - 1 : revision);
+  const respond = (): Promise<TxnResponse> => new Responder(view, counts, revision, deleted).respond(branch);
+  const response = await (taken.some(needsRead)
+    ? readAfterWrite(context, call, revision, respond)
+    : respond());
+  return { ...response, header };
+}
+
+function needsRead(step: LeafStep): boolean {
+  return step.kind === 'range' || step.wantsPrevious;
+}
+
+/** Asks `succeeds` for each transaction that is reached, outermost first. */
+async function takeBranch(
+  plan: TxnPlan,
+  succeeds: (plan: TxnPlan) => boolean | Promise<boolean>,
+): Promise<Branch> {
+  const succeeded = await succeeds(plan);
+  const steps: (LeafStep | Branch)[] = [];
+  for (const step of succeeded ? plan.success : plan.failure) {
+    steps.push(step.kind === 'txn' ? await takeBranch(step, succeeds) : step);
+  }
+  return { kind: 'branch', succeeded, steps };
+}
+
+function leavesOf({ steps }: Branch): LeafStep[] {
+  return steps.flatMap((step) => (step.kind === 'branch' ? leavesOf(step) : step));
+}
+
+/** Replays the steps of a transaction on a view of the state before it. */
+class Responder {
+  private readonly view: View;
+  private readonly counts: Counts;
+  private readonly written: Revision;
+  private readonly deleted: ReadonlyMap<LeafStep, number>;
+  /** The revision in a step's header: the view's until a step has changed something. */
+  private revision: Revision;
+
+  constructor(view: View, counts: Counts, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
+    this.view = view;
+    this.counts = counts;
+    this.written = written;
+    this.deleted = deleted;
+    this.revision = view.revision;
+  }
+
+  async respond({ succeeded, steps }: Branch): Promise<TxnResponse> {
+    const responses: MessageInit<'ResponseOp'>[] = [];
+    for (const step of steps) responses.push(await this.respondToStep(step));
+    return { header: {}, succeeded, responses };
+  }
+
+  private async respondToStep(step: LeafStep | Branch): Promise<MessageInit<'ResponseOp'>> {
+    const { view } = this;
+    switch (step.kind) {
+      case 'branch':
+        return { response_txn: await this.respond(step) };
+      case 'range': {
+        const result = await readRange(viewFor(step.request, view), step.request, this.counts);
+        return { response_range: rangeResponseOf({ revision: this.revision }, step.request, result) };
+      }
+      case 'put': {
+        const { key } = step.operation;
+        const [previous] = step.wantsPrevious
+          ? await readKeyValues(view, { start: key, end: `${key}\0` })
+          : [];
+        view.notePut(key, this.written);
+        this.revision = this.written;
+        return { response_put: { header: { revision: this.revision }, prev_kv: previous } };
+      }
+      case 'delete': {
+        const deleted = this.deleted.get(step) ?? 0;
+        if (step.span === undefined || deleted === 0)
+          return { response_delete_range: { header: { revision: this.revision } } };
+        const previous = step.wantsPrevious ? await readKeyValues(view, step.span) : [];
+        view.noteDelete(step.span);
+        this.revision = this.written;
+        return {
+          response_delete_range: { header: { revision: this.revision }, deleted, prev_kvs: previous },
+        };
+      }
+      default:
+        return assertNever(step);
+    }
+  }
+}

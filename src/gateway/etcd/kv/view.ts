@@ -1,0 +1,160 @@
+// A consistent view of the keys on this node: the state at one revision, or the state that a step of a
+// transaction saw. Every read names its revision, so all pages and counts of a call agree.
+
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
+import type { KeyRecord, KeySpan, Revision } from '../../../kv/commands.js';
+import type { EtcdContext } from '../context.js';
+import type { EtcdCall } from '../service.js';
+import { isOneKey } from './keys.js';
+
+/** Compaction has overtaken a read of the latest revision, which can begin again. */
+export class Overtaken extends Error {}
+
+/** A part of a span that is read at one revision. */
+export interface Segment extends KeySpan {
+  readonly revision: Revision;
+}
+
+export interface ScanOptions {
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+  /** The number of records after which the scan ends. */
+  readonly limit: number;
+}
+
+/** The keys that a transaction's earlier steps wrote. `revision` is `undefined` if they were deleted. */
+interface Written extends KeySpan {
+  readonly revision: Revision | undefined;
+}
+
+const local = { kind: 'serializable' } as const;
+const pageRecordsMax = 10_000;
+/** Counting millions of keys takes longer than the time limit of other steps. */
+const countTimeoutMs = 60_000;
+
+export class View {
+  readonly context: EtcdContext;
+  readonly call: EtcdCall;
+  readonly revision: Revision;
+  private readonly isLatest: boolean;
+  private readonly written: Written[] = [];
+
+  /** This node must have applied `revision`. With `isLatest`, compaction raises `Overtaken`. */
+  constructor(context: EtcdContext, call: EtcdCall, revision: Revision, isLatest = false) {
+    this.context = context;
+    this.call = call;
+    this.revision = revision;
+    this.isLatest = isLatest;
+  }
+
+  /** From now on the key is read at the revision that put it. A transaction writes each key at most once. */
+  notePut(key: ByteString, revision: Revision): void {
+    this.written.push({ start: key, end: `${key}\0`, revision });
+  }
+
+  noteDelete({ start, end }: KeySpan): void {
+    this.written.push({ start, end, revision: undefined });
+  }
+
+  /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
+  segmentsOf(span: KeySpan): Segment[] {
+    const segments: Segment[] = [];
+    let { start } = span;
+    for (const written of this.written.sort((a, b) => (a.start < b.start ? -1 : 1))) {
+      if (span.end !== undefined && written.start >= span.end) break;
+      if (written.end !== undefined && written.end <= start) continue;
+      if (written.start > start) segments.push({ start, end: written.start, revision: this.revision });
+      if (written.revision !== undefined) segments.push({ ...written, revision: written.revision });
+      if (written.end === undefined) return segments;
+      start = written.end;
+    }
+    if (span.end === undefined || start < span.end)
+      segments.push({ start, end: span.end, revision: this.revision });
+    return segments;
+  }
+
+  /** The records of the span, a page at a time. */
+  async *scan(
+    span: KeySpan,
+    { reverse, keysOnly, limit }: ScanOptions,
+  ): AsyncGenerator<readonly KeyRecord[]> {
+    const segments = this.segmentsOf(span);
+    let left = limit;
+    for (const segment of reverse ? segments.reverse() : segments) {
+      for (let rest: Segment | undefined = segment; rest !== undefined && left > 0;) {
+        const { records, more } = await this.readPage(rest, { reverse, keysOnly, limit: left });
+        const last = records.at(-1)?.key;
+        left -= records.length;
+        yield records;
+        rest = more && last !== undefined ? { ...segment, ...spanAfter(rest, last, reverse) } : undefined;
+      }
+    }
+  }
+
+  async count({ start, end, revision }: Segment): Promise<number> {
+    const query = { kind: 'count', start, end, revision, consistency: local } as const;
+    const counting = this.context.backend.query(query, this.context.step(this.call, countTimeoutMs));
+    return (await this.guard(counting)).count;
+  }
+
+  private async readPage(
+    segment: Segment,
+    { reverse, keysOnly, limit }: ScanOptions,
+  ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {
+    const { start, end, revision } = segment;
+    const { backend } = this.context;
+    const step = this.context.step(this.call);
+    if (isOneKey(segment) && !keysOnly) {
+      const { record } = await this.guard(
+        backend.query({ kind: 'get', key: start, revision, consistency: local }, step),
+      );
+      return { records: record === undefined ? [] : [record], more: false };
+    }
+    const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax) };
+    return this.guard(backend.query({ kind: 'range', ...page, revision, consistency: local }, step));
+  }
+
+  private async guard<T>(reading: Promise<T>): Promise<T> {
+    try {
+      return await reading;
+    } catch (error) {
+      throw this.isLatest && KvorumError.is(error, 'COMPACTED') ? new Overtaken() : error;
+    }
+  }
+}
+
+/** What remains of a span after a scan has reached `key`. */
+export function spanAfter({ start, end }: KeySpan, key: ByteString, reverse: boolean): KeySpan {
+  return reverse ? { start, end: key } : { start: `${key}\0`, end };
+}
+
+/**
+ * Runs `read` on the latest revision, and again if compaction overtakes it. A serializable read is local, but
+ * never older than a revision that this node has reported.
+ */
+export async function readLatest<T>(
+  context: EtcdContext,
+  call: EtcdCall,
+  isSerializable: boolean,
+  read: (view: View) => Promise<T>,
+): Promise<T> {
+  const { backend } = context;
+  for (;;) {
+    if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
+    const revision = isSerializable
+      ? context.cluster().revision
+      : await backend.readIndex(context.step(call));
+    try {
+      return await read(new View(context, call, revision, true));
+    } catch (error) {
+      if (!(error instanceof Overtaken)) throw error;
+      context.hold(call, -call.heldBytes);
+    }
+  }
+}
+
+export async function awaitApplied(context: EtcdContext, call: EtcdCall, revision: Revision): Promise<void> {
+  if (context.cluster().revision < revision)
+    await context.backend.waitForRevision(revision, context.step(call));
+}

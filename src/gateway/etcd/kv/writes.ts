@@ -1,0 +1,82 @@
+// Validates etcd's writes, translates them into kvorum's operations, and reads what their responses need.
+
+import { KvorumError } from '../../../base/errors.js';
+import {
+  kvLimits,
+  type DeleteOperation,
+  type DeleteRangeOperation,
+  type KeySpan,
+  type PutOperation,
+  type Revision,
+} from '../../../kv/commands.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import { isLeaseId, randomLeaseId } from '../lease/ids.js';
+import type { Message } from '../proto/schema.js';
+import type { EtcdCall } from '../service.js';
+import { heldBytesOf, isOneKey, keyValueOf, type KeyValue } from './keys.js';
+import { awaitApplied, type View } from './view.js';
+
+/** A node that lags by more revisions could not build a write's response in time. */
+const lagRevisionsMax = 5_000;
+
+export function putOperationOf(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
+  const { key, value, lease, ignore_value, ignore_lease } = request;
+  if (key === '') throw etcdErrors.emptyKey;
+  if (ignore_value && value.length > 0) throw etcdErrors.valueProvided;
+  if (ignore_lease && lease !== 0) throw etcdErrors.leaseProvided;
+  if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.largeValueBytesMax)
+    throw etcdErrors.requestTooLarge;
+  let put: PutOperation = { kind: 'put', key, value };
+  // An impossible lease id must fail only if the put's branch is taken, so an unused id stands in for it.
+  if (lease !== 0)
+    put = { ...put, leaseId: isLeaseId(lease) ? lease : randomLeaseId(context.backend.env.entropy) };
+  if (ignore_value) put = { ...put, keepValue: true };
+  return ignore_lease ? { ...put, keepLease: true } : put;
+}
+
+export function deleteOperationOf(span: KeySpan): DeleteOperation | DeleteRangeOperation {
+  return isOneKey(span) ? { kind: 'delete', key: span.start } : { kind: 'deleteRange', ...span, bulk: true };
+}
+
+/** The adapter validates everything else, so the cluster rejects an argument only for `ignore_*` of no key. */
+export function rethrowPutError(error: unknown): never {
+  throw KvorumError.is(error, 'INVALID_ARGUMENT') && error.outcome === 'none'
+    ? etcdErrors.keyNotFound
+    : error;
+}
+
+/** Call this before sending a write whose response needs reads on this node. */
+export function checkNotLagging(context: EtcdContext): void {
+  if (context.reportedRevision - context.cluster().revision > lagRevisionsMax) throw etcdErrors.timedOut;
+}
+
+/**
+ * Runs `read` once this node has applied a write. Any failure is reported as a timeout, because every other
+ * error would tell the client that nothing was written.
+ */
+export async function readAfterWrite<T>(
+  context: EtcdContext,
+  call: EtcdCall,
+  revision: Revision,
+  read: () => Promise<T>,
+): Promise<T> {
+  try {
+    await awaitApplied(context, call, revision);
+    return await read();
+  } catch {
+    throw etcdErrors.timedOut;
+  }
+}
+
+/** All key-values that the view has in the span. */
+export async function readKeyValues(view: View, span: KeySpan): Promise<KeyValue[]> {
+  const found: KeyValue[] = [];
+  for await (const page of view.scan(span, { reverse: false, keysOnly: false, limit: Infinity })) {
+    for (const record of page) {
+      view.context.hold(view.call, heldBytesOf(record));
+      found.push(keyValueOf(record));
+    }
+  }
+  return found;
+}

@@ -1,0 +1,101 @@
+// Serves LeaseKeepAlive. The keep-alives that a principal sends in one event-loop tick, on any streams, become
+// one command. A response has TTL 0 only if the lease does not exist, because clients then give up their locks
+// and leadership (patroni#3595); any other failure ends the stream, and the client opens a new one.
+
+import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
+import type { Renewal } from '../../../wire/clients/responses.js';
+import type { Principal } from '../../backend.js';
+import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
+import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { EtcdCall, ResponseStream } from '../service.js';
+import { isLeaseId } from './ids.js';
+
+type Response = ResponseOf<'Lease.LeaseKeepAlive'>;
+
+interface Batch {
+  /** The position of each lease in the command. */
+  readonly positions: Map<LeaseId, number>;
+  readonly result: Promise<{ readonly revision: Revision; readonly leases?: readonly Renewal[] | undefined }>;
+}
+
+/** Requests of one stream that may await their responses. */
+const pendingMax = 2_000;
+
+export class KeepAlives {
+  private readonly context: EtcdContext;
+  /** The batch that each principal is still filling. */
+  private readonly batches = new Map<string, Batch>();
+
+  constructor(context: EtcdContext) {
+    this.context = context;
+  }
+
+  /** Responds in the order of the requests, and resolves after the response to the last one. */
+  serve(
+    requests: AsyncIterable<RequestOf<'Lease.LeaseKeepAlive'>>,
+    call: EtcdCall,
+    out: ResponseStream<Response>,
+  ): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const read = async (): Promise<void> => {
+        let responded = Promise.resolve();
+        let pending = 0;
+        for await (const { ID } of requests) {
+          pending++;
+          responded = Promise.all([this.keepAlive(ID, call), responded]).then(([response]) => {
+            pending--;
+            out.send(response);
+          });
+          responded.catch(reject);
+          if (pending >= pendingMax) await responded;
+          if (!out.isWritable) await out.drained();
+        }
+        await responded;
+      };
+      read().then(resolve, reject);
+    });
+  }
+
+  private async keepAlive(ID: bigint, call: EtcdCall): Promise<Response> {
+    const { context } = this;
+    if (!isLeaseId(ID)) return { header: context.header(), ID };
+    while (!call.isCancelled) {
+      const { positions, result } = this.batchOf(call.principal);
+      const position = positions.get(Number(ID)) ?? positions.size;
+      positions.set(Number(ID), position);
+      const { revision, leases } = await result;
+      const renewal = leases?.[position];
+      if (renewal === undefined) throw etcdErrors.timedOut;
+      if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
+      if (renewal.state === 'missing') return { header: context.header(revision), ID };
+      // Clients count from the response, so they get the time that remains. If none does, renew again.
+      if (renewal.remainingMs > 0)
+        return { header: context.header(revision), ID, TTL: Math.ceil(renewal.remainingMs / 1_000) };
+    }
+    throw etcdErrors.cancelled;
+  }
+
+  private batchOf(principal: Principal): Batch {
+    const name = `${principal.name} ${principal.tokenId ?? ''}`;
+    const open = this.batches.get(name);
+    if (open !== undefined && open.positions.size < kvLimits.keptLeasesMax) return open;
+    const { backend } = this.context;
+    const positions = new Map<LeaseId, number>();
+    const result = new Promise<void>((resolve) => backend.env.timers.defer(resolve))
+      .then(() => {
+        if (this.batches.get(name)?.positions === positions) this.batches.delete(name);
+        const operation = { kind: 'keepLeases', leaseIds: [...positions.keys()] } as const;
+        return backend.execute({ kind: 'write', operation }, { principal, timeoutMs: stepTimeoutMs });
+      })
+      .catch((error: unknown) => {
+        const status = toEtcdError(error);
+        const isFinal =
+          status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.UNAUTHENTICATED;
+        throw isFinal ? status : etcdErrors.timedOut;
+      });
+    const batch = { positions, result };
+    this.batches.set(name, batch);
+    return batch;
+  }
+}

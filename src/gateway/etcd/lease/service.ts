@@ -1,0 +1,113 @@
+// etcd's Lease service. Its leases are shared: like etcd's, they have no owner.
+
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
+import { kvLimits } from '../../../kv/commands.js';
+import type { EtcdContext } from '../context.js';
+import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
+import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { EtcdCall, Handlers } from '../service.js';
+import { isLeaseId, randomLeaseId } from './ids.js';
+import { KeepAlives } from './keep-alive.js';
+
+const ttlSecondsMin = 2;
+const pageLimit = 10_000;
+const afterAllKeys = '\xff'.repeat(kvLimits.keyBytesMax);
+
+export class LeaseService {
+  private readonly context: EtcdContext;
+  private readonly keepAlives: KeepAlives;
+
+  constructor(context: EtcdContext) {
+    this.context = context;
+    this.keepAlives = new KeepAlives(context);
+  }
+
+  get handlers(): Handlers {
+    return {
+      'Lease.LeaseGrant': (request, call) => this.grant(request, call),
+      'Lease.LeaseRevoke': (request, call) => this.revoke(request, call),
+      'Lease.LeaseKeepAlive': (requests, call, out) => this.keepAlives.serve(requests, call, out),
+      'Lease.LeaseTimeToLive': (request, call) => this.timeToLive(request, call),
+      'Lease.LeaseLeases': (_request, call) => this.list(call),
+    };
+  }
+
+  async grant(
+    { ID, TTL }: RequestOf<'Lease.LeaseGrant'>,
+    call: EtcdCall,
+  ): Promise<ResponseOf<'Lease.LeaseGrant'>> {
+    const { context } = this;
+    if (ID !== 0n && !isLeaseId(ID)) {
+      const message = `kvorum: lease ID ${ID} is not from 1 to ${Number.MAX_SAFE_INTEGER}; choose another, or 0 for a random one`;
+      throw new EtcdError(grpcCodes.INVALID_ARGUMENT, message);
+    }
+    const ttlMs = Math.max(TTL, ttlSecondsMin) * 1_000;
+    if (ttlMs > kvLimits.sharedLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
+    const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
+    const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
+    const { code, revision } = await context.backend.execute(
+      { kind: 'write', operation },
+      context.step(call),
+    );
+    if (code === 'CONFLICT') throw etcdErrors.leaseExists;
+    return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
+  }
+
+  async revoke(
+    { ID }: RequestOf<'Lease.LeaseRevoke'>,
+    call: EtcdCall,
+  ): Promise<ResponseOf<'Lease.LeaseRevoke'>> {
+    const { context } = this;
+    if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
+    const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
+    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
+    return { header: context.header(revision) };
+  }
+
+  /** The leader responds, because only its clock runs between log entries. TTL -1 means "no such lease". */
+  private async timeToLive(
+    request: RequestOf<'Lease.LeaseTimeToLive'>,
+    call: EtcdCall,
+  ): Promise<ResponseOf<'Lease.LeaseTimeToLive'>> {
+    const { context } = this;
+    const { ID } = request;
+    if (!isLeaseId(ID)) return { header: context.header(), ID, TTL: -1 };
+    const keys: ByteString[] = [];
+    try {
+      for (;;) {
+        const after = request.keys ? (keys.at(-1) ?? '') : afterAllKeys;
+        const query = {
+          kind: 'leaseKeys',
+          leaseId: Number(ID),
+          after,
+          limit: pageLimit,
+          onLeader: true,
+        } as const;
+        const page = await context.backend.query(query, context.step(call));
+        for (const { key } of page.keys) keys.push(key);
+        if (page.more) continue;
+        const [TTL, grantedTTL] = [Math.floor(page.remainingMs / 1_000), Math.ceil(page.ttlMs / 1_000)];
+        return { header: context.header(), ID, TTL, grantedTTL, keys };
+      }
+    } catch (error) {
+      if (KvorumError.is(error, 'LEASE_NOT_FOUND')) return { header: context.header(), ID, TTL: -1 };
+      throw error;
+    }
+  }
+
+  private async list(call: EtcdCall): Promise<ResponseOf<'Lease.LeaseLeases'>> {
+    const { context } = this;
+    const leases: { ID: bigint }[] = [];
+    for (;;) {
+      const after = Number(leases.at(-1)?.ID ?? 0);
+      const page = await context.backend.query(
+        { kind: 'leases', after, limit: pageLimit },
+        context.step(call),
+      );
+      context.hold(call, 64 * page.leases.length);
+      for (const { leaseId } of page.leases) leases.push({ ID: BigInt(leaseId) });
+      if (!page.more) return { header: context.header(), leases };
+    }
+  }
+}

@@ -1,0 +1,65 @@
+// Mounts the etcd API on a node's port. The API's code is loaded with the first request for it, so that a node
+// without etcd clients starts no slower.
+
+import { etcdDefaults } from '../../server/config/etcd.js';
+import type { NodeParts } from '../../server/server.js';
+import type { Backend } from '../backend.js';
+import type { EtcdSettings } from './context.js';
+import type { GrpcServer } from './grpc/server.js';
+import type { JsonGateway } from './json/gateway.js';
+
+interface Loaded {
+  readonly grpc: GrpcServer;
+  readonly json: JsonGateway;
+  stop(): Promise<void>;
+}
+
+const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version', '/health'];
+
+export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
+  const { network } = parts.listeners;
+  let loading: Promise<Loaded> | undefined;
+  const loaded = (): Promise<Loaded> => (loading ??= load(backend, parts));
+  if (parts.options.cluster.etcd?.enabled !== false) {
+    for (const prefix of jsonPrefixes)
+      network.mount(prefix, async (request) => (await loaded()).json.handle(request));
+    network.serveHttp2((connection) => {
+      loaded()
+        .then(({ grpc }) => grpc.accept(connection))
+        .catch((error: unknown) => {
+          parts.report({ kind: 'httpRequestFailed', path: 'gRPC', error: String(error) });
+          connection.drop();
+        });
+    });
+  }
+  // A failure to load has been reported with the request that caused it.
+  return { stop: async () => (await loading?.catch(() => undefined))?.stop() };
+}
+
+async function load(backend: Backend, { options, report }: NodeParts): Promise<Loaded> {
+  const [{ createEtcdServer }, { GrpcServer }, { JsonGateway }] = await Promise.all([
+    import('./services.js'),
+    import('./grpc/server.js'),
+    import('./json/gateway.js'),
+  ]);
+  const { etcd, node, tls } = options.cluster;
+  const { bufferedBytesMax } = node.limits;
+  const settings: EtcdSettings = {
+    txnOpsMax: etcd?.txnOpsMax ?? etcdDefaults.txnOpsMax,
+    progressMs: etcd?.progressMs ?? etcdDefaults.progressMs,
+    electionTimeoutMs: node.raft.electionTimeoutMsMax,
+    bufferedBytesMax,
+    isSecure: tls !== undefined,
+  };
+  const server = createEtcdServer(backend, settings, (path, error) =>
+    report({ kind: 'httpRequestFailed', path, error: String(error) }),
+  );
+  const grpc = new GrpcServer({ server, clock: backend.env.clock, bufferedBytesMax });
+  const stop = async (): Promise<void> => {
+    server.close();
+    // The streams write their status before the connections begin to close.
+    await new Promise((resolve) => setImmediate(resolve));
+    grpc.close();
+  };
+  return { grpc, json: new JsonGateway(server, backend), stop };
+}

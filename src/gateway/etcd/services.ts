@@ -1,0 +1,25 @@
+// Assembles the services of the etcd API over one backend.
+
+import type { Backend } from '../backend.js';
+import { EtcdContext, type EtcdSettings } from './context.js';
+import { Dispatcher, type DispatcherOptions } from './dispatcher.js';
+import { KvService } from './kv/service.js';
+import { LeaseService } from './lease/service.js';
+import type { Handlers } from './service.js';
+import { watchService } from './watch/stream.js';
+
+export function createEtcdServer(
+  backend: Backend,
+  settings: EtcdSettings,
+  onInternalError: DispatcherOptions['onInternalError'],
+): Dispatcher {
+  const context = new EtcdContext(backend, settings);
+  const kv = new KvService(context);
+  const leases = new LeaseService(context);
+  const handlers: Handlers = {
+    ...kv.handlers,
+    ...watchService(context),
+    ...leases.handlers,
+  };
+  return new Dispatcher({ context, handlers, onInternalError });
+}

@@ -1,0 +1,35 @@
+// A response holds whole revisions, so a watch must collect a large revision in memory before it can send it.
+// Only one watch of the node does so at a time; the others get no more events until it has finished.
+
+export interface Assembler {
+  /** Called when the permit has become free. */
+  returnCredit(): void;
+}
+
+export class AssemblyPermit {
+  private holder: Assembler | undefined;
+  private readonly waiting = new Set<Assembler>();
+
+  isHeldBy(assembler: Assembler): boolean {
+    return this.holder === assembler;
+  }
+
+  /** Takes the permit, or else joins the wait queue and returns false. */
+  acquire(assembler: Assembler): boolean {
+    this.holder ??= assembler;
+    if (this.holder !== assembler) this.waiting.add(assembler);
+    return this.holder === assembler;
+  }
+
+  /** Gives up the permit or the position in the queue. */
+  release(assembler: Assembler): void {
+    this.waiting.delete(assembler);
+    if (this.holder !== assembler) return;
+    this.holder = undefined;
+    for (const next of this.waiting) {
+      this.waiting.delete(next);
+      next.returnCredit();
+      if (this.isHeldBy(next)) return;
+    }
+  }
+}

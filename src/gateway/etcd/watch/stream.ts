@@ -1,0 +1,205 @@
+// One call of etcd's Watch method: creates and cancels its watches, and reports their progress. Requests are
+// handled one at a time, because clients match `created` responses to their requests by order.
+
+import type { TimerHandle } from '../../../base/env.js';
+import type { Revision } from '../../../kv/commands.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors, type EtcdError } from '../errors.js';
+import { spanOf } from '../kv/keys.js';
+import type { Message } from '../proto/schema.js';
+import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
+import { AssemblyPermit } from './assembly-permit.js';
+import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
+
+/** The id in a response that concerns no single watch. */
+const noWatchId = -1n;
+/** How often a progress request that cannot be answered yet is checked again. */
+const progressRetryMs = 10;
+/** Silent watches are looked for this many times in each `etcd.progressMs`. */
+const checksPerInterval = 5;
+
+export function watchService(context: EtcdContext): Handlers {
+  const permit = new AssemblyPermit();
+  return {
+    'Watch.Watch': (requests, call, out) => new WatchStream(context, permit, call, out).serve(requests),
+  };
+}
+
+class WatchStream implements WatcherOwner {
+  readonly context: EtcdContext;
+  readonly permit: AssemblyPermit;
+  readonly call: EtcdCall;
+  readonly out: ResponseStream<WatchResponse>;
+  private readonly watchers = new Map<bigint, Watcher>();
+  private readonly blocked = new Set<Watcher>();
+  private nextId = 0n;
+  /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
+  private progressWanted: Revision | undefined;
+  private progressTimer: TimerHandle | undefined;
+  private notifyTimer: TimerHandle | undefined;
+  private isProgressDeferred = false;
+  private isHalfClosed = false;
+  private isEnded = false;
+  private settle: (error?: Error) => void = () => undefined;
+
+  constructor(
+    context: EtcdContext,
+    permit: AssemblyPermit,
+    call: EtcdCall,
+    out: ResponseStream<WatchResponse>,
+  ) {
+    this.context = context;
+    this.permit = permit;
+    this.call = call;
+    this.out = out;
+  }
+
+  serve(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.settle = (error) => (error === undefined ? resolve() : reject(error));
+      if (this.call.isCancelled) return this.end();
+      this.call.signal.addEventListener('abort', () => this.end());
+      this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
+    });
+  }
+
+  fail(error: EtcdError): void {
+    this.end(error);
+  }
+
+  refuse(reason: string): void {
+    this.out.send({
+      header: this.context.header(),
+      watch_id: noWatchId,
+      created: true,
+      canceled: true,
+      cancel_reason: reason,
+    });
+  }
+
+  awaitWritable(watcher: Watcher): void {
+    if (this.blocked.add(watcher).size > 1) return;
+    void this.out.drained().then(() => {
+      const blocked = [...this.blocked];
+      this.blocked.clear();
+      for (const one of blocked) one.returnCredit();
+    });
+  }
+
+  /** Under constant writes, the end of a delivery is the moment at which all watches are likely to be synced. */
+  onDelivered(): void {
+    if (this.progressWanted === undefined || this.isProgressDeferred) return;
+    this.isProgressDeferred = true;
+    queueMicrotask(() => {
+      this.isProgressDeferred = false;
+      this.answerProgress();
+    });
+  }
+
+  onClosed(watcher: Watcher): void {
+    this.watchers.delete(watcher.id);
+    this.endIfIdle();
+  }
+
+  private async handleRequests(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
+    for await (const { create_request, cancel_request, progress_request } of requests) {
+      if (!this.out.isWritable) await this.out.drained();
+      if (this.isEnded) return;
+      if (create_request !== undefined) await this.create(create_request);
+      else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
+      else if (progress_request !== undefined) {
+        this.progressWanted = this.context.reportedRevision;
+        this.answerProgress();
+      }
+    }
+    this.isHalfClosed = true;
+    this.endIfIdle();
+  }
+
+  private async create(request: Message<'WatchCreateRequest'>): Promise<void> {
+    const { context } = this;
+    const { start_revision: start, watch_id: chosenId } = request;
+    const span = spanOf(request.key || '\0', request.range_end);
+    if (start < 0) return this.refuse(etcdErrors.compacted.message);
+    if (span === undefined) return this.refuse('mvcc: watcher range is empty');
+    if (chosenId !== 0n && this.watchers.has(chosenId))
+      return this.refuse('mvcc: duplicate watch ID provided on the WatchStream');
+    // This node may lag, and "now" must include every write that has completed (etcd#20221).
+    if (start === 0 || start - 1 > context.cluster().revision) await this.readIndex();
+    if (this.isEnded) return;
+    const applied = context.cluster().revision;
+    const after = start === 0 ? applied : Math.min(start - 1, Number.MAX_SAFE_INTEGER);
+    const watcher = new Watcher(this, chosenId || this.takeId(), request, Math.min(applied, after));
+    this.watchers.set(watcher.id, watcher);
+    if (request.progress_notify) this.scheduleNotifications();
+    await watcher.open(span, after);
+  }
+
+  private async readIndex(): Promise<void> {
+    try {
+      await this.context.backend.readIndex(this.context.step(this.call));
+    } catch {
+      // The Go client gives up on "no leader", and resumes on another node after any other UNAVAILABLE.
+      throw this.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.timedOut;
+    }
+  }
+
+  private takeId(): bigint {
+    while (this.watchers.has(this.nextId)) this.nextId++;
+    return this.nextId++;
+  }
+
+  /** Answers a progress request if one revision is true for all watches, and otherwise tries again soon. */
+  private answerProgress(): void {
+    // Like etcd, a stream without watches does not answer.
+    if (this.watchers.size === 0) this.progressWanted = undefined;
+    if (this.progressWanted === undefined) return;
+    const revision = this.commonRevision();
+    if (revision !== undefined && revision >= this.progressWanted) {
+      this.progressWanted = undefined;
+      this.out.send({ header: this.context.header(revision), watch_id: noWatchId });
+      return;
+    }
+    this.progressTimer ??= this.context.backend.env.timers.set(progressRetryMs, () => {
+      this.progressTimer = undefined;
+      this.answerProgress();
+    });
+  }
+
+  private commonRevision(): Revision | undefined {
+    let common: Revision | undefined;
+    for (const watcher of this.watchers.values()) {
+      const revision = watcher.syncedRevision();
+      common ??= revision;
+      if (revision === undefined || revision !== common) return undefined;
+    }
+    return common;
+  }
+
+  private scheduleNotifications(): void {
+    const { context } = this;
+    const { progressMs } = context.settings;
+    this.notifyTimer ??= context.backend.env.timers.set(progressMs / checksPerInterval, () => {
+      this.notifyTimer = undefined;
+      const silentSinceMs = context.nowMs() - progressMs;
+      for (const watcher of this.watchers.values()) {
+        if (!watcher.request.progress_notify) continue;
+        if (watcher.sentAtMs <= silentSinceMs && this.out.isWritable) watcher.notifyProgress();
+        this.scheduleNotifications();
+      }
+    });
+  }
+
+  private endIfIdle(): void {
+    if (this.out.endsWhenIdle && this.isHalfClosed && this.watchers.size === 0) this.end();
+  }
+
+  private end(error?: Error): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    const { timers } = this.context.backend.env;
+    for (const timer of [this.progressTimer, this.notifyTimer]) if (timer !== undefined) timers.clear(timer);
+    for (const watcher of this.watchers.values()) watcher.close();
+    this.settle(error);
+  }
+}

@@ -1,0 +1,215 @@
+// One watch of an etcd watch stream. It sends whole revisions in order, and no header of its responses names a
+// revision beyond what it has delivered: clients resume after any header, and would skip events.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { subMax } from '../../../kv/records/schema.js';
+import type { WatchEvent, WatchHandle, WatchReader } from '../../backend.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
+import type { Message, MessageInit } from '../proto/schema.js';
+import type { EtcdCall, ResponseStream } from '../service.js';
+import type { Assembler, AssemblyPermit } from './assembly-permit.js';
+import { eventBytesOf, eventOf, fragmentsOf, type Event } from './events.js';
+
+export type WatchResponse = MessageInit<'WatchResponse'>;
+
+/** A watcher's view of its stream. */
+export interface WatcherOwner {
+  readonly context: EtcdContext;
+  readonly call: EtcdCall;
+  readonly out: ResponseStream<WatchResponse>;
+  readonly permit: AssemblyPermit;
+  /** Calls the watcher's `returnCredit` when the stream is writable again. */
+  awaitWritable(watcher: Watcher): void;
+  /** Answers a create request that is not accepted. */
+  refuse(reason: string): void;
+  onDelivered(): void;
+  onClosed(watcher: Watcher): void;
+  /** Ends the whole stream. */
+  fail(error: EtcdError): void;
+}
+
+/** Small, so that the events of a slow stream wait in the node's watch buffers, which watchers share. */
+const creditBytes = 16_384;
+/** Collecting more of one revision needs the node's permit. */
+const smallRevisionBytesMax = 131_072;
+const revisionBytesMax = 128 * 1_048_576;
+
+export class Watcher implements WatchReader, Assembler {
+  readonly id: bigint;
+  readonly request: Message<'WatchCreateRequest'>;
+  /** The time of the last response. */
+  sentAtMs = 0;
+  private readonly owner: WatcherOwner;
+  private readonly dropsAllEvents: boolean;
+  private handle: WatchHandle | undefined;
+  /** The revision in the last header. */
+  private reported: Revision;
+  /** Set until the create request has been answered. */
+  private onAnswered: (() => void) | undefined;
+  /** The events of a revision whose further parts have not arrived. */
+  private partial: Event[] = [];
+  private partialBytes = 0;
+  private owedBytes = 0;
+  private isClosed = false;
+
+  /** `reported` is the revision for the `created` response. */
+  constructor(owner: WatcherOwner, id: bigint, request: Message<'WatchCreateRequest'>, reported: Revision) {
+    this.owner = owner;
+    this.id = id;
+    this.request = request;
+    this.reported = reported;
+    this.dropsAllEvents = request.filters.includes('NOPUT') && request.filters.includes('NODELETE');
+  }
+
+  /** Watches the changes after `revision`. Resolves once the create request has been answered. */
+  open(span: KeySpan, revision: Revision): Promise<void> {
+    const { filters, prev_kv } = this.request;
+    const { context, call } = this.owner;
+    const only = filters.includes('NOPUT') ? 'deletes' : filters.includes('NODELETE') ? 'puts' : 'all';
+    const previous = prev_kv && !this.dropsAllEvents;
+    const watch = {
+      ranges: [span],
+      from: 'place',
+      revision,
+      sub: subMax,
+      only,
+      keysOnly: false,
+      previous,
+      resync: false,
+    } as const;
+    return new Promise((resolve) => {
+      this.onAnswered = resolve;
+      this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
+    });
+  }
+
+  /**
+   * The revision that a progress notification may name now. `undefined` while the watch is catching up, has
+   * undelivered events, or has not reached its start revision (etcd#15220).
+   */
+  syncedRevision(): Revision | undefined {
+    const revision =
+      this.onAnswered === undefined && this.partial.length === 0 ? this.handle?.syncedRevision() : undefined;
+    return revision !== undefined && revision >= Math.max(this.request.start_revision, this.reported)
+      ? revision
+      : undefined;
+  }
+
+  notifyProgress(): void {
+    const revision = this.syncedRevision();
+    if (revision !== undefined) this.send({}, revision);
+  }
+
+  events(frames: readonly WatchEvent[], bytes: number): void {
+    if (this.isClosed) return;
+    const { owner } = this;
+    this.sendCreated();
+    this.owedBytes += bytes;
+    let whole: Event[] = [];
+    for (const frame of frames) {
+      if (frame.kind === 'mark' && frame.state === 'stalled') {
+        return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
+      }
+      if (frame.kind !== 'changes' || this.dropsAllEvents) continue;
+      for (const change of frame.changes) this.collect(eventOf(change, frame.revision));
+      if (this.partialBytes > revisionBytesMax) {
+        this.sendEvents(whole);
+        return this.cancel({ compact_revision: frame.revision + 1 });
+      }
+      if (frame.more) continue;
+      if (whole.length === 0) whole = this.takePartial();
+      else for (const event of this.takePartial()) whole.push(event);
+    }
+    this.sendEvents(whole);
+    this.returnCredit();
+    owner.onDelivered();
+  }
+
+  end(error: KvorumError): void {
+    if (this.isClosed) return;
+    const { owner } = this;
+    if (KvorumError.is(error, 'COMPACTED')) {
+      const oldest = owner.context.backend.cluster()?.oldestWatchRevision;
+      if (oldest === undefined) return owner.fail(etcdErrors.stopped);
+      this.sendCreated();
+      return this.cancel({ compact_revision: oldest });
+    }
+    const status = toEtcdError(error);
+    const isOfThisWatch =
+      status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.RESOURCE_EXHAUSTED;
+    if (!isOfThisWatch) return owner.fail(etcdErrors.stopped);
+    if (this.onAnswered === undefined) return this.cancel({ cancel_reason: status.message });
+    owner.refuse(status.message);
+    this.close();
+  }
+
+  /** A slow stream gets no credit, so its watches fall behind and catch up from history later. */
+  returnCredit(): void {
+    const { out, permit } = this.owner;
+    if (this.isClosed || this.owedBytes === 0) return;
+    if (!permit.isHeldBy(this)) {
+      if (!out.isWritable) return this.owner.awaitWritable(this);
+      if (this.partialBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
+    }
+    const bytes = this.owedBytes;
+    this.owedBytes = 0;
+    this.handle?.consumed(bytes);
+  }
+
+  /** Sends the watch's last response. A part of a revision is dropped. */
+  cancel(details: WatchResponse = {}): void {
+    this.send({ ...details, canceled: true }, this.reported);
+    this.close();
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.handle?.close();
+    this.takePartial();
+    this.onAnswered?.();
+    this.owner.onClosed(this);
+  }
+
+  private sendCreated(): void {
+    if (this.onAnswered === undefined) return;
+    this.send({ created: true }, this.reported);
+    this.onAnswered();
+    this.onAnswered = undefined;
+  }
+
+  private collect(event: Event): void {
+    const bytes = eventBytesOf(event);
+    this.partial.push(event);
+    this.partialBytes += bytes;
+    this.owner.call.heldBytes += bytes;
+  }
+
+  private takePartial(): Event[] {
+    const { partial } = this;
+    this.owner.call.heldBytes -= this.partialBytes;
+    this.partial = [];
+    this.partialBytes = 0;
+    this.owner.permit.release(this);
+    return partial;
+  }
+
+  /** All fragments are sent at once, because the Go client drops events if anything comes between them. */
+  private sendEvents(events: readonly Event[]): void {
+    const revision = events.at(-1)?.kv?.mod_revision;
+    if (revision === undefined) return;
+    const fragments = this.request.fragment ? fragmentsOf(events) : [events];
+    fragments.forEach((some, at) =>
+      this.send({ events: some, fragment: at < fragments.length - 1 }, revision),
+    );
+  }
+
+  private send(response: WatchResponse, revision: Revision): void {
+    const { context, out } = this.owner;
+    this.reported = revision;
+    this.sentAtMs = context.nowMs();
+    out.send({ header: context.header(revision), watch_id: this.id, ...response });
+  }
+}
