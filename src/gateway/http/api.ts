@@ -26,6 +26,8 @@ export interface HttpApiOptions {
   /** The addresses in the cluster file, which are accepted in `Host` like those of the current members. */
   readonly addresses?: readonly string[] | undefined;
   readonly report: Report<NodeEvent>;
+  /** Receives the number of responses so far, by status. */
+  readonly responses?: Map<number, number> | undefined;
 }
 
 export interface HttpApi {
@@ -40,12 +42,13 @@ export interface HttpApi {
 const router = new Router(routes);
 const noBytes = new Uint8Array(0);
 
-export function createHttpApi({ backend, config = {}, addresses = [], report }: HttpApiOptions): HttpApi {
+export function createHttpApi(options: HttpApiOptions): HttpApi {
+  const { backend, config = {}, addresses = [], report, responses } = options;
   const browserRules = new BrowserRules(config, () => [
     ...addresses,
     ...(backend.cluster()?.members ?? []).map(({ address }) => address),
   ]);
-  const sweeper = new RequestSweeper(backend);
+  const sweeper = new RequestSweeper(backend, report);
   const handle = async (request: ApiRequest): Promise<Reply> => {
     let cors: Record<string, string> | undefined;
     let reply: Reply;
@@ -60,6 +63,7 @@ export function createHttpApi({ backend, config = {}, addresses = [], report }: 
     }
     reply.headers[revisionHeader] ??= String(backend.cluster()?.revision ?? 0);
     if (cors !== undefined) Object.assign(reply.headers, cors);
+    responses?.set(reply.status, (responses.get(reply.status) ?? 0) + 1);
     return reply;
   };
   return { handle, browserRules, stop: () => sweeper.stop() };

@@ -29,6 +29,26 @@ const entityTagHeader = {
   ETag: { description: "The key's modRevision in double quotes.", schema: { type: 'string' } },
 };
 
+/** The errors of every route. They are listed by status, so that generated clients can tell them from results. */
+const commonErrors: Readonly<Record<number, string>> = {
+  400: 'The request is invalid.',
+  401: 'The caller is not authenticated.',
+  403: 'The caller may not do this.',
+  413: 'A key, a value or the body is too large.',
+  421: 'The Host is not a name of this cluster.',
+  429: 'The node is overloaded. Retry after a delay.',
+  500: 'The node has failed.',
+  503: 'The node cannot serve the request now. Retry on another node.',
+};
+const commonWriteErrors: Readonly<Record<number, string>> = {
+  ...commonErrors,
+  408: 'The body arrived too slowly.',
+  409: 'The guard does not hold. Nothing was changed.',
+  415: 'The body has an unsupported type or encoding.',
+  504: 'The write may or may not have been applied. After any other error it was not.',
+  507: 'The disk is full.',
+};
+
 export function openApiDocument(routes: readonly Route[]): Json {
   const paths: Record<string, Json> = {};
   for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
@@ -44,6 +64,12 @@ export function openApiDocument(routes: readonly Route[]): Json {
     servers: [{ url: '/' }],
     paths,
     components: {
+      responses: Object.fromEntries(
+        Object.entries(commonWriteErrors).map(([status, meaning]) => [
+          `Error${status}`,
+          problemResponse(meaning),
+        ]),
+      ),
       schemas: Object.fromEntries(Object.entries(schemas).map(([id, schema]) => [id, embedded(schema)])),
     },
   };
@@ -78,14 +104,17 @@ function operationOf(route: Route): Json {
     status,
     Number(status) >= 400 ? problemResponse(spec.description) : responseOf(route, spec),
   ]);
-  const otherErrors = 'An error. With 504 a write may have been applied; with any other status it was not.';
+  const errors = Object.keys(route.method === 'GET' ? commonErrors : commonWriteErrors).map((status) => [
+    status,
+    { $ref: `#/components/responses/Error${status}` },
+  ]);
   return {
     operationId,
     summary,
     description,
     parameters: [...parameters, ...headerParameters],
     requestBody: body && { required: true, content: contentOf(body.schema, 'application/octet-stream') },
-    responses: { ...Object.fromEntries(responses), default: problemResponse(otherErrors) },
+    responses: Object.fromEntries([...errors, ...responses]),
   };
 }
 

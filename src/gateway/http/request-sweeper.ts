@@ -2,10 +2,10 @@
 // not repeat each other's work. Leases are not used, because their number is limited and a restore ends them.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
-import type { TimerHandle } from '../../base/env.js';
+import type { Report, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { nextKey } from '../../client/key-order.js';
-import { anonymous } from '../../server/api/caller.js';
+import type { NodeEvent } from '../../server/events.js';
 import type { Backend, Call } from '../backend.js';
 import { hourOf, recordsPrefix } from './idempotency.js';
 
@@ -17,14 +17,18 @@ const clockSkewMs = 300_000;
 const batchSize = 1_000;
 const hourDirectory = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
 
+/** No certificate or token yields this name. It needs only to read and delete the records. */
+const call: Call = { principal: { name: 'kvorum://system/requests' } };
+
 export class RequestSweeper {
   private readonly backend: Backend;
-  private readonly call: Call = { principal: anonymous };
+  private readonly report: Report<NodeEvent>;
   private timer: TimerHandle | undefined;
   private dueMs = 0;
   private isStopped = false;
 
-  constructor(backend: Backend) {
+  constructor(backend: Backend, report: Report<NodeEvent>) {
+    this.report = report;
     this.backend = backend;
     this.schedule();
   }
@@ -54,7 +58,9 @@ export class RequestSweeper {
       }
     } catch (error) {
       // The next sweep, here or on the next leader, continues the work.
-      if (!KvorumError.is(error)) throw error;
+      const isTransient = KvorumError.is(error) && (error.retryable || error.outcome === 'unknown');
+      if (!isTransient && this.isLeader)
+        this.report({ kind: 'httpRequestFailed', path: recordsPrefix, error: String(error) });
     }
     this.schedule();
   }
@@ -76,10 +82,7 @@ export class RequestSweeper {
       const last = (await this.keysFrom(start, directory, batchSize)).at(-1);
       const end = last === undefined ? undefined : nextKey(last);
       if (end === undefined) return;
-      await this.backend.execute(
-        { kind: 'write', operation: { kind: 'deleteRange', start, end } },
-        this.call,
-      );
+      await this.backend.execute({ kind: 'write', operation: { kind: 'deleteRange', start, end } }, call);
       start = end;
     }
   }
@@ -88,6 +91,6 @@ export class RequestSweeper {
     if (!start.startsWith(prefix)) return [];
     const page = { start, end: prefixEnd(prefix), limit, reverse: false, keysOnly: true };
     const query = { kind: 'range', ...page, consistency: { kind: 'serializable' } } as const;
-    return (await this.backend.query(query, this.call)).records.map(({ key }) => key);
+    return (await this.backend.query(query, call)).records.map(({ key }) => key);
   }
 }

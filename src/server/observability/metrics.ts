@@ -21,6 +21,8 @@ export interface MetricSource {
   readonly ages: FollowerLag;
   /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats'>;
+  /** The responses of the HTTP API, by status. */
+  readonly httpResponses?: ReadonlyMap<number, number>;
   readonly version: string;
   /** The number of log lines that this process has dropped. */
   lostLogLines(): number;
@@ -297,6 +299,15 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     labelName: 'part',
     read: ({ node }) => labelled(node.memoryFigures.usedBytes),
   },
+  kvorum_http_responses_total: {
+    type: 'counter',
+    help: 'Responses of the HTTP API, by status.',
+    unit: '1',
+    from: 'gateway/http',
+    labelName: 'status',
+    read: ({ httpResponses = [] }) =>
+      [...httpResponses].map(([status, value]) => ({ label: String(status), value })),
+  },
   kvorum_open_to_anyone: {
     type: 'gauge',
     help: '1 while this node listens on a non-loopback address without client authentication.',
@@ -512,6 +523,8 @@ export interface MetricsOptions extends Omit<MetricSource, 'ages'> {
 /** The metrics of one node and its process. */
 export class Metrics {
   readonly contentType: string;
+  /** The HTTP API counts its responses here, by status. */
+  readonly httpResponses = new Map<number, number>();
   private readonly options: MetricsOptions;
   private readonly registry = new Registry();
   private readonly ages = new FollowerLag();
@@ -522,7 +535,12 @@ export class Metrics {
     this.options = options;
     this.contentType = this.registry.contentType;
     collectDefaultMetrics({ register: this.registry });
-    const source = { ...options, lostLogLines: () => options.lostLogLines(), ages: this.ages };
+    const source = {
+      ...options,
+      lostLogLines: () => options.lostLogLines(),
+      ages: this.ages,
+      httpResponses: this.httpResponses,
+    };
     for (const [name, metric] of Object.entries(metrics)) register(this.registry, source, name, metric);
     this.sampleLastIndex();
   }

@@ -12,7 +12,7 @@ import { invalid, problem, problemReply } from '../problem.js';
 import { jsonReply, revisionHeader, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
-import { clientOptionsOf, writeErrors } from './writes.js';
+import { clientOptionsOf, idempotencyErrors } from './writes.js';
 
 const getParameters = { key: parameter.key, ...parameter.readParameters };
 const putParameters = {
@@ -56,7 +56,7 @@ function routesAt(path: string, suffix: string, description: string): Route[] {
         200: { description: 'The key was written.', schema: writeResultSchema },
         404: { description: 'The lease does not exist.' },
         412: conditionFailed,
-        ...writeErrors,
+        ...idempotencyErrors,
       },
       handle: put,
     }),
@@ -71,7 +71,7 @@ function routesAt(path: string, suffix: string, description: string): Route[] {
       responses: {
         200: { description: 'The key was deleted, or did not exist.', schema: writeResultSchema },
         412: conditionFailed,
-        ...writeErrors,
+        ...idempotencyErrors,
       },
       handle: (context) => deleteKey(context, context.parameters.key, guardOf(context.request.headers)),
     }),

@@ -18,6 +18,7 @@ import { route, type Context, type Route } from '../route.js';
 import { count, named, writeResultSchema } from '../schemas.js';
 import { awaitChange, changesAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
+import { idempotencyErrors } from './writes.js';
 
 const defaultWaitMs = 30_000;
 const mode = 'exclusive';
@@ -74,6 +75,7 @@ export const lockRoutes: readonly Route[] = [
     responses: {
       200: { description: 'The lock was released.', schema: writeResultSchema },
       409: { description: 'The lock is not held under this token.' },
+      ...idempotencyErrors,
     },
     handle(context) {
       const { key, token } = context.parameters;

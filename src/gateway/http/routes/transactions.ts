@@ -13,7 +13,7 @@ import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context } from '../route.js';
 import { count, entrySchema, named } from '../schemas.js';
 import { transactionDocument } from '../transaction-document.js';
-import { clientOptionsOf, writeErrors } from './writes.js';
+import { clientOptionsOf, idempotencyErrors } from './writes.js';
 
 const stepResult: z.ZodType = named(
   'StepResult',
@@ -57,7 +57,11 @@ export const transactionRoute = route({
   parameters: callParameters,
   headers: ['Kvorum-Guard', 'Idempotency-Key'],
   body: { bytesMax: 4 * 1_048_576, schema: transactionDocument },
-  responses: { 200: { description: 'One of the branches ran.', schema: result }, ...writeErrors },
+  responses: {
+    200: { description: 'One of the branches ran.', schema: result },
+    404: { description: 'A lease does not exist.' },
+    ...idempotencyErrors,
+  },
   handle: run,
 });
 

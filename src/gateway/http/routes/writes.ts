@@ -6,10 +6,8 @@ import type { Guard } from '../../../kv/commands.js';
 import type { Call } from '../../backend.js';
 import { textOf } from '../reply.js';
 
-export const writeErrors = {
-  409: { description: 'The lock in Kvorum-Guard is not held. Nothing was changed.' },
+export const idempotencyErrors = {
   422: { description: 'The Idempotency-Key was used for a different request.' },
-  504: { description: 'The write may or may not have been applied.' },
 };
 
 /** The options for the same write through the client library. The guard's key must be UTF-8. */
