@@ -9,6 +9,7 @@ const benchmarks = new Map([
   ['budget', 'CPU time of a put and a get, by process and thread'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
+  ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
   ['leases', 'the cost of leases, locks and typed collections'],
   ['mirror', 'the lag of a mirror cluster'],
