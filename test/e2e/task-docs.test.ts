@@ -1,0 +1,30 @@
+// Runs the examples of the guides to tasks and sagas against a real cluster.
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { cleanUpAll, startCluster } from './processes.js';
+import { runExamples } from './run-examples.js';
+
+let endpoints: readonly string[];
+
+beforeAll(async () => {
+  ({ endpoints } = (await startCluster()).cluster);
+});
+afterAll(cleanUpAll);
+
+test('the examples of the guide to tasks print what their comments say', async () => {
+  expect(await runExamples('guides/tasks.md', endpoints)).toEqual([
+    'sent in attempt 2',
+    'delayed true',
+    'dead ada is not an address',
+    '50',
+  ]);
+});
+
+test('the example of the guide to sagas confirms one order and undoes the other', async () => {
+  expect(await runExamples('guides/sagas.md', endpoints)).toEqual([
+    'parcel to NO',
+    'task checkout/order-2, attempt 1: no carrier goes there',
+    'dead',
+    'captured,released 1',
+  ]);
+});

@@ -1,0 +1,172 @@
+// A seeded workload of tasks or sagas on a cluster in virtual time. Producers start tasks, an operator cancels,
+// retries and discards them, and workers are killed, while `injectFaults` disturbs the cluster. What the checks
+// rely on is written to the store in the same transactions, so it stays true across a restore.
+
+import { z } from 'zod';
+import { Prng } from '../../../src/base/prng.js';
+import { KvorumError, type Kvorum } from '../../../src/client/index.js';
+import { formatOf, schemaless } from '../../../src/kit/common/values.js';
+import type { Task, TaskHandler } from '../../../src/kit/index.js';
+import { OpenTask } from '../../../src/kit/task/task.js';
+import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { injectFaults } from '../faults.js';
+
+const Job = z.object({
+  id: z.string(),
+  /** The position among the tasks of its ordering key. */
+  n: z.number(),
+  key: z.string().optional(),
+  dueMs: z.number().optional(),
+  /** It can never succeed. */
+  isDoomed: z.boolean(),
+});
+export type Job = z.infer<typeof Job>;
+
+export const timeoutMs = 600;
+const faultMsMax = 3_000;
+
+export class Workload implements AsyncDisposable {
+  readonly c: TestCluster;
+  readonly kv: Kvorum;
+  readonly random: Prng;
+  /** The tasks that the operator has tried to cancel or discard. Every other one must succeed unless doomed. */
+  readonly touched = new Set<string>();
+  readonly restoresMs: number[] = [];
+  /** Errors that no fault explains. */
+  readonly surprises: string[] = [];
+  #isOver = false;
+
+  private constructor(c: TestCluster) {
+    this.c = c;
+    this.kv = c.client({ name: 'checker', timeoutMs: 60_000 });
+    this.random = new Prng(c.seed + 1_000_000);
+  }
+
+  static async start(seed: number): Promise<Workload> {
+    return new Workload(await testCluster({ nodes: 3, seed }));
+  }
+
+  /** Runs the faults, and then waits until every task has ended and has been swept. */
+  async run(handlerOn: (kv: Kvorum) => TaskHandler<Job, unknown>): Promise<void> {
+    const { c } = this;
+    const work = (name: string): AsyncDisposable => {
+      const kv = c.client({ name, timeoutMs: 1_000 });
+      return this.#open(kv)
+        .work(handlerOn(kv), { parallel: this.random.integer(2, 6), ttlMs: 1_500 })
+        .on('error', (error) => this.#note(error.cause ?? error));
+    };
+    for (const name of ['w1', 'w2']) work(name);
+    const loops = [this.#produce('p1'), this.#produce('p2'), this.#operate(), this.#churn(work)];
+    const onRestore = (): void => void this.restoresMs.push(this.kv.clock.nowMs());
+    await injectFaults(c, { victims: ['w1', 'w2', 'p1', 'operator'], faultMsMax, onRestore });
+    this.#isOver = true;
+    await Promise.all(loops);
+    await this.#drain();
+    c.check();
+  }
+
+  /** The values below a prefix, by the rest of their keys. */
+  async read(prefix: string): Promise<Map<string, string>> {
+    const entries = await this.kv.range({ prefix }).all();
+    return new Map(entries.map((entry) => [entry.keyText.slice(prefix.length), entry.text()]));
+  }
+
+  async started(): Promise<Job[]> {
+    return [...(await this.read('started/')).values()].map((json) => JSON.parse(json) as Job);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.c.close();
+  }
+
+  /** `keepMs` is below the public minimum, so that sweeping happens during the faults. */
+  #open(kv: Kvorum): Task<Job> {
+    const formats = { input: formatOf(Job, 'input'), output: schemaless };
+    return new OpenTask(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs: 2_000 });
+  }
+
+  #note(error: unknown): void {
+    const isBug = KvorumError.is(error)
+      ? ['INTERNAL', 'INVALID_VALUE', 'INVALID_ARGUMENT', 'TOO_LARGE'].includes(error.code)
+      : !/^(planned|no attempts are left)/.test((error as Error).message);
+    if (isBug) this.surprises.push(String((error as Error).stack));
+  }
+
+  async #repeat(kv: Kvorum, pauseMsMax: number, action: () => Promise<unknown>): Promise<void> {
+    while (!this.#isOver) {
+      await action().catch((error: unknown) => this.#note(error));
+      await kv.clock.sleep(this.random.integer(0, pauseMsMax));
+    }
+  }
+
+  #produce(name: string): Promise<void> {
+    const { random } = this;
+    const kv = this.c.client({ name, timeoutMs: 1_000 });
+    const jobs = this.#open(kv);
+    return this.#repeat(kv, 900, () =>
+      kv.transact(async (tx) => {
+        const group = random.pick(['a', 'b', 'c', 'plain', 'delayed']);
+        const first = Number((await tx.get(`next/${group}`))?.text() ?? 0);
+        const end = first + random.integer(1, 3);
+        for (let n = first; n < end; n++) {
+          const key = group.length === 1 ? group : undefined;
+          const at =
+            group === 'delayed' ? Math.ceil(kv.clock.wallMs()) + random.integer(0, 2_000) : undefined;
+          const job = { id: `${group}${n}`, n, key, dueMs: at, isDoomed: random.chance(0.1) };
+          await jobs.in(tx).start(job, { id: job.id, key, at });
+          tx.put(`started/${job.id}`, JSON.stringify(job));
+        }
+        tx.put(`next/${group}`, String(end));
+      }),
+    );
+  }
+
+  #operate(): Promise<void> {
+    const kv = this.c.client({ name: 'operator', timeoutMs: 1_000 });
+    const jobs = this.#open(kv);
+    return this.#repeat(kv, 250, async () => {
+      const state = this.random.pick(['ready', 'delayed', 'waiting', 'running', 'dead', 'dead'] as const);
+      const found = await jobs.list(state).all();
+      if (found.length === 0) return;
+      const { id } = this.random.pick(found);
+      if (state === 'dead' && this.random.chance(0.5)) return jobs.handle(id).retry();
+      if (state === 'dead') return this.#resolve(jobs, id);
+      this.touched.add(id);
+      // A restore ends the lease, so a cancel that it has undone is not recorded.
+      await using lease = await kv.lease({ ttlMs: 5_000 });
+      if (!(await jobs.handle(id).cancel())) return;
+      return kv.batch([
+        { put: 'operator', value: '', lease },
+        { put: `cancelled/${id}`, value: '' },
+      ]);
+    });
+  }
+
+  /** Discards a dead letter that is doomed, and retries any other. */
+  async #resolve(jobs: Task<Job>, id: string): Promise<void> {
+    const job = (await this.kv.get(`started/${id}`))?.json<Job>();
+    if (job?.isDoomed === true) this.touched.add(id);
+    await jobs.handle(id)[job?.isDoomed === true ? 'discard' : 'retry']();
+  }
+
+  /** Starts one worker after another, and ends each by an orderly stop or by pausing it for good. */
+  async #churn(work: (name: string) => AsyncDisposable): Promise<void> {
+    for (let life = 1; !this.#isOver; life++) {
+      const worker = work(`life${life}`);
+      await this.kv.clock.sleep(this.random.integer(500, 4_000));
+      if (this.random.chance(0.6)) this.c.pause(`life${life}`);
+      else await worker[Symbol.asyncDispose]();
+    }
+  }
+
+  async #drain(): Promise<void> {
+    const jobs = this.#open(this.kv);
+    for (let round = 0; ; round++) {
+      for await (const { id } of jobs.list('dead')) await this.#resolve(jobs, id);
+      const left = [...(await this.read('jobs/'))].filter(([key]) => !key.startsWith('w/'));
+      if (left.length === 0) return;
+      if (round > 500) throw new Error(`the queue does not drain: ${JSON.stringify(left.slice(0, 20))}`);
+      await this.c.advance(400);
+    }
+  }
+}
