@@ -196,7 +196,8 @@ describe('a hello', () => {
     const encode = { peer: encodePeerFrames, client: encodeClientFrames, server: encodeServerFrames }[name];
     const known: unknown = { ...hello, ...ownVersions };
     // All fields known to this version. A newer version appends more.
-    const whole = name === 'server' ? { ...(known as object), earlierIds: ['c0'] } : known;
+    const later = { peer: { relays: true }, client: {}, server: { earlierIds: ['c0'], relays: true } }[name];
+    const whole = { ...(known as object), ...later };
     const positions = unpackArray(encode?.([whole as never]) ?? text)[0] as WireValue[];
     return { name, decode, hello: whole, positions };
   });
