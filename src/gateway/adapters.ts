@@ -17,7 +17,13 @@ export interface MountedAdapter {
 export function mountAdapters(backend: Backend, parts: NodeParts): MountedAdapter[] {
   const { members, http: config } = parts.options.cluster;
   const addresses = members.map(({ address }) => address);
-  const http = createHttpApi({ backend, config, addresses, report: parts.report });
+  const http = createHttpApi({
+    backend,
+    config,
+    addresses,
+    report: parts.report,
+    responses: parts.metrics.httpResponses,
+  });
   if (config?.enabled !== false) parts.listeners.network.mount(apiPrefix, http.handle);
   const adapters: MountedAdapter[] = [mountEtcdApi(backend, parts), http];
   return adapters;
