@@ -36,6 +36,8 @@ export const slowFiles: readonly string[] = [
   'test/compat/legacy-reader.test.ts',
   'test/docs/api.test.ts',
   'test/exhaustiveness.test.ts',
+  'test/kit/follow.test.ts',
+  'test/kit/log-workloads.test.ts',
   'test/kit/task/races.test.ts',
   'test/kit/task/saga.test.ts',
   'test/kit/task/workloads.test.ts',

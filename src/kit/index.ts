@@ -4,6 +4,28 @@ export type { HandlerContext } from './common/context.js';
 export { Fatal, type ErrorRecord } from './common/errors.js';
 export type { Running } from './common/running.js';
 export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
+export type { Blocked } from './log/layout.js';
+export { log } from './log/log.js';
+export type {
+  AppendOptions,
+  EventHandlers,
+  EventSchemas,
+  EventTasks,
+  Follower,
+  FollowerReport,
+  FollowerStatus,
+  FollowOptions,
+  Log,
+  LogEvent,
+  LogOptions,
+  LogScope,
+  NewEvent,
+  OnOptions,
+  ReadStreamOptions,
+  Recorded,
+  Subscription,
+  SubscriptionStatus,
+} from './log/types.js';
 export { migrate } from './migrate/migrate.js';
 export type { MigrateOptions, MigrateResult, Migration, MigrationContext } from './migrate/types.js';
 export { service } from './service/service.js';

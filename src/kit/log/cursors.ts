@@ -1,0 +1,89 @@
+// Reads, lists and changes the cursors of followers. Every change compares the cursor that it replaces. This file
+// has no Node imports.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import type { CallOptions } from '../../client/options.js';
+import type { Transaction } from '../../client/transactions/types.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { parseCursor, type Cursor, type LogKeys } from './layout.js';
+
+/** A cursor as it was read at `revision`. */
+export interface CursorState<Found = Cursor> {
+  readonly key: string;
+  readonly cursor: Found;
+  /** 0 if there is no cursor. */
+  readonly modRevision: number;
+  readonly revision: number;
+}
+
+export async function readCursor(
+  kv: Kvorum,
+  key: string,
+  options?: CallOptions,
+): Promise<CursorState<Cursor | undefined>> {
+  const { entry, revision } = await kv.getWithRevision(key, options);
+  return { key, cursor: entry && parseCursor(entry), modRevision: entry?.modRevision ?? 0, revision };
+}
+
+/** The transaction that replaces a cursor, unless it has changed since it was read. */
+export function cursorMove({ key, modRevision }: CursorState<unknown>, next: Cursor): Transaction {
+  return { compare: [{ key, modRevision }], success: [{ put: key, value: JSON.stringify(next) }] };
+}
+
+/** Returns false if the cursor had changed, possibly by an earlier copy of this write. */
+export async function writeCursor(
+  kv: Kvorum,
+  state: CursorState<unknown>,
+  next: Cursor,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const { response } = await sendUntilKnown(kv, () => kv.txn(cursorMove(state, next), { signal }), signal);
+  return response.succeeded;
+}
+
+/** Reads all cursors at one revision, without scanning the tasks that are stored between them. */
+export async function listCursors(
+  kv: Kvorum,
+  keys: LogKeys,
+  options: CallOptions & { readonly revision?: number } = {},
+): Promise<Map<string, Cursor>> {
+  const cursors = new Map<string, Cursor>();
+  const end = `${keys.followers.slice(0, -1)}0`;
+  let { revision } = options;
+  for (let from: { readonly start: string; readonly after?: Uint8Array } = { start: keys.followers }; ;) {
+    const range = kv.range({ ...options, ...from, end, limit: 1, keysOnly: true, revision });
+    const [first] = await range.all();
+    if (first === undefined) return cursors;
+    revision = range.revision;
+    const [name = '', rest] = first.keyText.slice(keys.followers.length).split('/');
+    const entry = await kv.get(keys.cursor(name), { ...options, revision });
+    if (entry !== undefined) cursors.set(name, parseCursor(entry));
+    from = { start: rest === undefined ? keys.followers : `${keys.followers}${name}0`, after: first.key };
+  }
+}
+
+export async function forgetFollower(kv: Kvorum, key: string): Promise<boolean> {
+  for (let isFirst = true; ; isFirst = false) {
+    const state = await readCursor(kv, key);
+    if (state.cursor === undefined) return false;
+    if (state.cursor.kind === 'forgotten') return !isFirst;
+    if (await writeCursor(kv, state, { kind: 'forgotten', position: '', types: [] })) return true;
+  }
+}
+
+export async function skipEvent(kv: Kvorum, key: string, id: string): Promise<void> {
+  for (let position: string | undefined; ;) {
+    const state = await readCursor(kv, key);
+    const { cursor } = state;
+    if (cursor !== undefined && position !== undefined && cursor.position >= position) return;
+    if (cursor?.blocked === undefined || cursor.blocked.id !== id) {
+      const reason = cursor?.blocked === undefined ? 'is not blocked' : `is blocked by ${cursor.blocked.id}`;
+      throw new KvorumError('CONFLICT', `cannot skip the event ${id}: the follower ${reason}`, {
+        details: { id, blockedBy: cursor?.blocked?.id },
+      });
+    }
+    ({ position } = cursor.blocked);
+    if (await writeCursor(kv, state, { kind: cursor.kind, types: cursor.types, position })) return;
+  }
+}

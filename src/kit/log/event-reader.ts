@@ -1,0 +1,127 @@
+// Reads the events after a cursor, together with the cursor and the log's floor at the same revision.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Entry } from '../../client/entry.js';
+import { checkNotAhead, stampOf } from '../common/stamps.js';
+import type { CursorState } from './cursors.js';
+import {
+  parseAbout,
+  parseCursor,
+  parseEvent,
+  type Cursor,
+  type EventHeader,
+  type EventRecord,
+} from './layout.js';
+import type { LogStore } from './store.js';
+
+export interface PageEvent {
+  readonly position: string;
+  readonly id: string;
+  readonly type: string;
+  /** `undefined` if the event is erased or of a type without a handler; an error if its record is corrupt. */
+  readonly record: EventRecord | KvorumError | undefined;
+}
+
+export interface Page {
+  readonly state: CursorState<Cursor | undefined>;
+  readonly events: readonly PageEvent[];
+}
+
+export class EventReader {
+  readonly #store: LogStore;
+  readonly #name: string;
+  readonly #isHandled: (type: string) => boolean;
+  /** Where the next page is expected to start. Each read verifies it against the cursor. */
+  #after: string | undefined;
+  /** How many events are expected to fit the size limit of a read. */
+  #fitting = Infinity;
+
+  constructor(store: LogStore, name: string, isHandled: (type: string) => boolean) {
+    this.#store = store;
+    this.#name = name;
+    this.#isHandled = isHandled;
+  }
+
+  /** Saves a round trip when the caller knows where the cursor has moved. */
+  expectCursorAt(position: string): void {
+    if (position !== '') this.#after = position;
+  }
+
+  async read(limit: number, signal: AbortSignal): Promise<Page> {
+    for (;;) {
+      const count = Math.min(limit, this.#fitting);
+      try {
+        const page = await this.#tryRead(count, signal);
+        if (page === undefined) continue;
+        this.#fitting += Math.ceil(this.#fitting / 8);
+        return page;
+      } catch (error) {
+        // The page's revision was compacted between its two reads.
+        if (KvorumError.is(error, 'COMPACTED') && !('floor' in error.details)) continue;
+        if (!KvorumError.is(error, 'TOO_LARGE') || count === 1) throw error;
+        this.#fitting = Math.floor(count / 2);
+      }
+    }
+  }
+
+  /** Returns `undefined` if the cursor was not where it was expected. */
+  async #tryRead(limit: number, signal: AbortSignal): Promise<Page | undefined> {
+    const { kv, keys } = this.#store;
+    const key = keys.cursor(this.#name);
+    const expected = this.#after;
+    const rangeSteps = expected === undefined ? [] : [{ range: { ...keys.eventsAfter(expected), limit } }];
+    const steps = [{ get: key }, { get: keys.about }, ...rangeSteps];
+    const { results, revision } = await kv.txn({ success: steps }, { signal });
+    const [cursorEntry, aboutEntry] = results.map(({ entry }) => entry);
+    const cursor = cursorEntry && parseCursor(cursorEntry);
+    const state = { key, cursor, modRevision: cursorEntry?.modRevision ?? 0, revision };
+    if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
+    const about = aboutEntry && parseAbout(aboutEntry);
+    if (about !== undefined) this.#store.checkKeepMs(about);
+    this.#after = this.#startOf(cursor.position, about?.floor ?? '', revision);
+    if (this.#after !== expected) return undefined;
+    return { state, events: await this.#eventsOf(results[2]?.entries ?? [], revision, signal) };
+  }
+
+  #startOf(position: string, floor: string, revision: number): string {
+    const what = `the follower ${this.#name} of the log ${this.#store.keys.prefix}`;
+    checkNotAhead(what, position, revision);
+    if (position === '') return floor;
+    if (position >= floor) return position;
+    const message = `${what} is at ${position}, but events up to ${floor} were trimmed; forget it and follow under a new name`;
+    throw new KvorumError('COMPACTED', message, { details: { position, floor } });
+  }
+
+  /** Fetches the data of appended events from their streams. */
+  async #eventsOf(entries: readonly Entry[], revision: number, signal: AbortSignal): Promise<PageEvent[]> {
+    const { kv, keys } = this.#store;
+    const parsed = entries.map((entry) => ({ position: stampOf(entry.keyText), found: tryParse(entry) }));
+    const streamKeyOf = ({ type, stream, version = 0 }: EventHeader): string | undefined =>
+      stream !== undefined && this.#isHandled(type) ? keys.streamEvent(stream, version) : undefined;
+    const wanted = parsed.flatMap(({ found }) =>
+      found instanceof KvorumError ? [] : (streamKeyOf(found.header) ?? []),
+    );
+    const stored = wanted.length === 0 ? [] : await kv.getMany(wanted, { revision, signal });
+    let next = 0;
+    return parsed.map(({ position, found }): PageEvent => {
+      // A corrupt record has no id, so its position is what an operator passes to `skip`.
+      if (found instanceof KvorumError) return { position, id: position, type: '', record: found };
+      const { id, type } = found.header;
+      if (!this.#isHandled(type)) return { position, id, type, record: undefined };
+      const keyText = streamKeyOf(found.header);
+      const record =
+        keyText === undefined ? found : tryParse(stored[next++] ?? { keyText, value: new Uint8Array() });
+      const isErased = !(record instanceof KvorumError) && record.header.erased === true;
+      return { position, id, type, record: isErased ? undefined : record };
+    });
+  }
+}
+
+function tryParse(entry: Parameters<typeof parseEvent>[0]): EventRecord | KvorumError {
+  try {
+    return parseEvent(entry);
+  } catch (error) {
+    if (error instanceof KvorumError) return error;
+    throw error;
+  }
+}

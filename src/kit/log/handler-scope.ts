@@ -1,0 +1,65 @@
+// The `tx` of one handler call within a batch. The handlers of a batch share one transaction, so a handler that
+// has returned, thrown or timed out must not be able to add to it.
+
+import { invalid } from '../../client/arguments.js';
+import type { Entry } from '../../client/entry.js';
+import type { BytesLike } from '../../client/options.js';
+import type { RangeStep, TransactionScope } from '../../client/transactions/types.js';
+import { ForwardingScope } from '../common/forwarding-scope.js';
+
+export const unawaitedError = (): Error =>
+  invalid('the handler returned while it was still reading or writing; await every call that uses its tx');
+
+export class HandlerScope extends ForwardingScope {
+  readonly #reads = new Set<Promise<unknown>>();
+  readonly #state: { isClosed: boolean; isUsedLate: boolean };
+  #hasReturned = false;
+
+  constructor(tx: TransactionScope) {
+    const state = { isClosed: false, isUsedLate: false };
+    super(() => {
+      if (!state.isClosed) return tx;
+      state.isUsedLate = true;
+      throw unawaitedError();
+    });
+    this.#state = state;
+  }
+
+  /** Whether the handler's work went on after `close`, so that some of its writes may be missing. */
+  get isUsedLate(): boolean {
+    return this.#state.isUsedLate;
+  }
+
+  override get(key: BytesLike): Promise<Entry | undefined> {
+    return this.#track(() => super.get(key));
+  }
+
+  override range(selection?: RangeStep['range']): Promise<Entry[]> {
+    return this.#track(() => super.range(selection));
+  }
+
+  /** Refuses further calls, and resolves when the pending reads have finished. */
+  async close(hasReturned: boolean): Promise<void> {
+    this.#state.isClosed = true;
+    this.#hasReturned = hasReturned;
+    if (this.#reads.size === 0) return;
+    this.#state.isUsedLate = true;
+    await Promise.allSettled(this.#reads);
+  }
+
+  /**
+   * Once the handler has returned, reads never settle: nothing awaits the code that waits for them, so its failure
+   * would end the process.
+   */
+  async #track<T>(start: () => Promise<T>): Promise<T> {
+    const read = new Promise<T>((resolve) => resolve(start()));
+    this.#reads.add(read);
+    await Promise.allSettled([read]);
+    this.#reads.delete(read);
+    return this.#hasReturned ? never() : read;
+  }
+}
+
+function never(): Promise<never> {
+  return new Promise(() => undefined);
+}

@@ -1,0 +1,83 @@
+// Lists the events and followers of a log without its schemas, for the command line and other tools. This file has
+// no Node imports.
+
+import type { Kvorum } from '../../client/api.js';
+import type { CallOptions } from '../../client/options.js';
+import { pagesOf } from '../common/pages.js';
+import { stampOf } from '../common/stamps.js';
+import { listCursors } from './cursors.js';
+import { LogKeys, parseAbout, parseEvent, type Cursor, type EventHeader } from './layout.js';
+import type { FollowerReport } from './types.js';
+
+export interface StoredEvent extends EventHeader {
+  /** `undefined` if the event was read from its stream. */
+  readonly position: string | undefined;
+  /** The encoded data; empty if the event is erased. */
+  readonly body: Uint8Array;
+}
+
+export interface EventSelection extends CallOptions {
+  /** Only the events of this stream. */
+  readonly stream?: string | undefined;
+  /** Only the events after this position. Ignored with `stream`. */
+  readonly after?: string | undefined;
+  /** Newest first. */
+  readonly reverse?: boolean | undefined;
+  /** How many events to read at once. */
+  readonly pageSize?: number | undefined;
+}
+
+export async function* listEvents(
+  kv: Kvorum,
+  prefix: string,
+  { stream, after = '', reverse, pageSize, ...call }: EventSelection = {},
+): AsyncGenerator<StoredEvent, void> {
+  const keys = new LogKeys(prefix);
+  const floor = await floorOf(kv, keys, call);
+  const range =
+    stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.stream(stream) };
+  for await (const page of pagesOf(kv, { ...range, reverse, limit: pageSize, ...call })) {
+    for (const entry of page) {
+      const found = parseEvent(entry);
+      const { stream: home, version = 0 } = found.header;
+      const isHeaderOnly = stream === undefined && home !== undefined;
+      const stored = isHeaderOnly ? await kv.get(keys.streamEvent(home, version), call) : undefined;
+      const { header, body } = stored === undefined ? found : parseEvent(stored);
+      yield { position: stream === undefined ? stampOf(entry.keyText) : undefined, ...header, body };
+    }
+  }
+}
+
+/** The followers of a log in order of their names, without the forgotten ones. */
+export async function listFollowers(
+  kv: Kvorum,
+  prefix: string,
+  call: CallOptions = {},
+): Promise<FollowerReport[]> {
+  const keys = new LogKeys(prefix);
+  const reports: FollowerReport[] = [];
+  for (const [name, { kind, ...cursor }] of await listCursors(kv, keys, call)) {
+    if (kind !== 'forgotten') reports.push(await reportOf(kv, keys, name, { kind, ...cursor }, call));
+  }
+  return reports;
+}
+
+export async function reportOf(
+  kv: Kvorum,
+  keys: LogKeys,
+  name: string,
+  { kind, position, types, blocked }: Cursor & Pick<FollowerReport, 'kind'>,
+  call: CallOptions = {},
+): Promise<FollowerReport> {
+  const after = position === '' ? await floorOf(kv, keys, call) : position;
+  const [lag, contenders] = await Promise.all([
+    kv.count({ ...keys.eventsAfter(after), ...call }),
+    kv.count({ prefix: `${keys.lock(name)}/`, ...call }),
+  ]);
+  return { name, kind, position, lag, types, isActive: contenders > 0, blocked };
+}
+
+async function floorOf(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
+  const entry = await kv.get(keys.about, call);
+  return entry === undefined ? '' : parseAbout(entry).floor;
+}

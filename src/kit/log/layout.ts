@@ -1,0 +1,143 @@
+// The keys and records of a log. The command line and other tools read them without knowing the schemas. This
+// file has no Node imports.
+
+import type { ErrorRecord } from '../common/errors.js';
+import { parseRecord } from '../common/json-record.js';
+
+const versionDigits = 12;
+export const streamVersionMax = 16 ** versionDigits - 2;
+
+export class LogKeys {
+  readonly prefix: string;
+  /** The log's `About`. */
+  readonly about: string;
+  /** Followed by a stamp: a published event, or only the header of an appended one. */
+  readonly events: string;
+  /** Followed by a name and a slash: a follower's cursor, lock and tasks. */
+  readonly followers: string;
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.about = `${prefix}about`;
+    this.events = `${prefix}e/`;
+    this.followers = `${prefix}c/`;
+  }
+
+  /** The events after a position, or all for the empty position. */
+  eventsAfter(position: string): { readonly start: string; readonly end: string } {
+    return { start: `${this.events}${position}\0`, end: `${this.prefix}e0` };
+  }
+
+  stream(stream: string): string {
+    return `${this.prefix}s/${stream}\0`;
+  }
+
+  /** An appended event. */
+  streamEvent(stream: string, version: number): string {
+    return this.stream(stream) + version.toString(16).padStart(versionDigits, '0');
+  }
+
+  follower(name: string): string {
+    return `${this.followers}${name}/`;
+  }
+
+  cursor(name: string): string {
+    return `${this.follower(name)}cursor`;
+  }
+
+  lock(name: string): string {
+    return `${this.follower(name)}lock`;
+  }
+}
+
+export function streamVersionOf(key: string): number {
+  return Number.parseInt(key.slice(-versionDigits), 16);
+}
+
+interface Stored {
+  readonly keyText: string;
+  readonly value: Uint8Array;
+}
+
+export interface About {
+  /** Absent if events are kept for ever. */
+  readonly keepMs?: number | undefined;
+  /** The last position that was trimmed; empty if none was. */
+  readonly floor: string;
+}
+
+export function parseAbout(entry: Stored): About {
+  return parseRecord(entry, 'the settings of a log', { floor: 'string' });
+}
+
+export interface EventHeader {
+  readonly id: string;
+  readonly type: string;
+  readonly timeMs: number;
+  readonly stream?: string | undefined;
+  readonly version?: number | undefined;
+  readonly erased?: true | undefined;
+}
+
+export interface EventRecord {
+  readonly header: EventHeader;
+  /** The encoded data. */
+  readonly body: Uint8Array;
+}
+
+const newline = 10;
+const encoder = new TextEncoder();
+
+/** A record is its header as one line of JSON, followed by its body. */
+export function encodeEvent(header: EventHeader, body: Uint8Array = new Uint8Array(0)): Uint8Array {
+  const line = encoder.encode(`${JSON.stringify(header)}\n`);
+  const bytes = new Uint8Array(line.length + body.length);
+  bytes.set(line);
+  bytes.set(body, line.length);
+  return bytes;
+}
+
+export function parseEvent({ keyText, value }: Stored): EventRecord {
+  const end = value.indexOf(newline);
+  const line = { keyText, value: value.subarray(0, Math.max(end, 0)) };
+  const header = parseRecord<EventHeader>(line, 'an event', {
+    id: 'string',
+    type: 'string',
+    timeMs: 'number',
+  });
+  return { header, body: value.subarray(end + 1) };
+}
+
+/** The event that a follower cannot get past. */
+export interface Blocked {
+  /** The event's id, which `skip` takes. */
+  readonly id: string;
+  readonly type: string;
+  readonly position: string;
+  /** The latest error. */
+  readonly error: ErrorRecord;
+  /** The attempts that have failed. */
+  readonly attempts: number;
+  /** When the first attempt failed, in Unix milliseconds. */
+  readonly sinceMs: number;
+}
+
+export interface Cursor {
+  /** The method that registered it. `forgotten`: the name may not be used again. */
+  readonly kind: 'follow' | 'on' | 'forgotten';
+  /** All events up to this one are done. Empty before the first. */
+  readonly position: string;
+  /** The types that have a handler, sorted. */
+  readonly types: readonly string[];
+  readonly blocked?: Blocked | undefined;
+  /** How many processes in a row began at this position and recorded neither progress nor an error. */
+  readonly starts?: number | undefined;
+}
+
+export function parseCursor(entry: Stored): Cursor {
+  return parseRecord(entry, 'the cursor of a follower', {
+    kind: 'string',
+    position: 'string',
+    types: 'object',
+  });
+}

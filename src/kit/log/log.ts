@@ -1,0 +1,92 @@
+// `log`: validates the arguments of each method and hands over to the part that implements it.
+
+import type { Kvorum } from '../../client/api.js';
+import { timeoutOf } from '../../client/arguments.js';
+import { checkFunction, checkKeepMs, checkOptions, checkPrefix } from '../common/arguments.js';
+import { checkClient } from '../common/client-check.js';
+import type { HandlerContext } from '../common/context.js';
+import { forgetFollower } from './cursors.js';
+import { OpenFollower } from './follower.js';
+import { EventFormats } from './formats.js';
+import { LogKeys } from './layout.js';
+import { checkFollowerName, planOf } from './plan.js';
+import { LogStore } from './store.js';
+import { eraseStream, readStream } from './streams.js';
+import { eventTasks, OpenSubscription } from './subscription.js';
+import type {
+  EventSchemas,
+  EventTasks,
+  Follower,
+  FollowOptions,
+  Log,
+  LogOptions,
+  Recorded,
+} from './types.js';
+import { append, appendIn, publish, publishIn } from './writes.js';
+
+const handlerTimeoutMsDefault = 60_000;
+
+/**
+ * Opens the event log below `prefix`, with a schema for each event type. Sends no request. Throws
+ * INVALID_ARGUMENT for an invalid prefix, schema or option.
+ *
+ * @example
+ * ```ts
+ * import { log } from 'kvorum/kit';
+ * import { z } from 'zod';
+ *
+ * const orders = log(kv, 'orders/', { Placed: z.object({ sku: z.string() }) });
+ * await using sold = orders.follow('sold', { Placed: ({ data }, { tx }) => tx.increment(`sold/${data.sku}`) });
+ * const { position } = await orders.append('order-7', [{ type: 'Placed', data: { sku: 'tea' } }], { expected: 0 });
+ * await sold.reached(position);
+ * ```
+ */
+export function log<Schemas extends EventSchemas>(
+  kv: Kvorum,
+  prefix: string,
+  schemas: Schemas,
+  options: LogOptions = {},
+): Log<Schemas> {
+  checkClient(kv, 'log');
+  const keys = new LogKeys(checkPrefix(prefix));
+  const { codec, keepMs } = checkOptions(options, 'log', ['codec', 'keepMs']);
+  const formats = new EventFormats(prefix, schemas, codec);
+  const store = new LogStore(kv, keys, formats, keepMs === undefined ? undefined : checkKeepMs(keepMs));
+  return {
+    prefix,
+    publish: (event) => publish(store, event),
+    append: (stream, events, given) => append(store, stream, events, given),
+    read: (stream, given = {}) => readStream(store, stream, given) as AsyncIterable<Recorded<Schemas>>,
+    erase: (stream) => eraseStream(store, stream),
+    forget: async (name) => forgetFollower(kv, keys.cursor(checkFollowerName(name))),
+    in: (tx) => ({
+      publish: (event) => publishIn(store, tx, event),
+      append: (stream, events, given) => appendIn(store, tx, stream, events, given),
+    }),
+    follow: (name, handlers, given = {}) => follow(store, name, handlers, given),
+    on: (name, handlers, given = {}) => new OpenSubscription(store, name, handlers, given),
+    tasks: <Result>(name: string) => eventTasks(store, name) as EventTasks<Result>,
+  };
+}
+
+function follow(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
+  const { kv, keys, formats } = store;
+  const idPrefix = keys.follower(checkFollowerName(name));
+  const handlers = formats.handlersOf<HandlerContext>(given);
+  const { flush, timeoutMs, ...rest } = checkOptions(options, 'follow', [
+    'from',
+    'batch',
+    'flush',
+    'timeoutMs',
+    'ttlMs',
+  ]);
+  const plan = planOf(store, 'follow', name, handlers, rest, {
+    kv,
+    idPrefix,
+    timeoutMs: timeoutOf(timeoutMs, handlerTimeoutMsDefault),
+    flush: flush === undefined ? undefined : checkFunction(flush, 'flush'),
+    handle: (record, position, context) =>
+      handlers.get(record.header.type)?.(formats.eventOf(record, position), context),
+  });
+  return new OpenFollower(plan);
+}

@@ -1,0 +1,101 @@
+// Trims a log that has `keepMs`. Any client that publishes or follows may do it; the compare on the log's `about`
+// key lets only one of them succeed. Nothing is deleted that a cursor has not passed.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import { pause } from '../common/backoff.js';
+import { pagesOf } from '../common/pages.js';
+import { stampAfter, stampOf } from '../common/stamps.js';
+import { listCursors } from './cursors.js';
+import { parseAbout, parseEvent, type About, type LogKeys } from './layout.js';
+import type { LogStore } from './store.js';
+
+const intervalMs = 60_000;
+/** The most events that one transaction deletes. */
+const trimEventsMax = 5_000;
+
+/** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
+const trimming = new WeakMap<Kvorum, Map<string, boolean>>();
+
+/** Trims the log in the background, until it is empty and unused or the client is closed. */
+export function startTrimming({ kv, keys, keepMs }: LogStore): void {
+  if (keepMs === undefined) return;
+  const logs = trimming.get(kv) ?? new Map<string, boolean>();
+  trimming.set(kv, logs);
+  const isRunning = logs.has(keys.prefix);
+  logs.set(keys.prefix, true);
+  if (!isRunning) void keepTrimming(kv, keys, logs);
+}
+
+async function keepTrimming(kv: Kvorum, keys: LogKeys, logs: Map<string, boolean>): Promise<void> {
+  while (await pause(kv.clock, intervalMs * (0.5 + kv.clock.random() / 2))) {
+    logs.set(keys.prefix, false);
+    try {
+      let outcome = await trim(kv, keys);
+      while (outcome === 'trimmed') outcome = await trim(kv, keys);
+      if (outcome === 'empty' && logs.get(keys.prefix) === false) break;
+    } catch (error) {
+      // A follower may have no right to write the log. Its publishers trim it then.
+      if (KvorumError.is(error, 'DENIED')) break;
+    }
+  }
+  logs.delete(keys.prefix);
+}
+
+/** Deletes one part of the events that are old enough and that every follower has passed. */
+export async function trim(kv: Kvorum, keys: LogKeys): Promise<'trimmed' | 'waiting' | 'empty'> {
+  const { entry, revision } = await kv.getWithRevision(keys.about);
+  const about = entry && parseAbout(entry);
+  if (entry === undefined || about?.keepMs === undefined) return 'empty';
+  const oldMs = kv.clock.wallMs() - about.keepMs;
+  const range = keys.eventsAfter(about.floor);
+  const [oldest] = await kv.range({ ...range, limit: 1 }).all();
+  if (oldest === undefined) return 'empty';
+  if (parseEvent(oldest).header.timeMs > oldMs) return 'waiting';
+  let bound = stampAfter(revision);
+  for (const { kind, position } of (await listCursors(kv, keys)).values()) {
+    if (kind !== 'forgotten' && position < bound) bound = position;
+  }
+  if (bound <= about.floor) return 'waiting';
+  const floor = await lastOlderThan(kv, { start: range.start, end: keys.eventsAfter(bound).start }, oldMs);
+  if (floor === undefined) return 'waiting';
+  const { succeeded } = await kv.txn({
+    compare: [{ key: keys.about, modRevision: entry.modRevision }],
+    success: [
+      { delete: { start: range.start, end: keys.eventsAfter(floor).start } },
+      { put: keys.about, value: JSON.stringify({ ...about, floor } satisfies About) },
+    ],
+  });
+  return succeeded ? 'trimmed' : 'waiting';
+}
+
+async function lastOlderThan(
+  kv: Kvorum,
+  range: { readonly start: string; readonly end: string },
+  oldMs: number,
+): Promise<string | undefined> {
+  let last: string | undefined;
+  let count = 0;
+  for await (const page of pagesOf(kv, range)) {
+    for (const entry of page) {
+      if (parseEvent(entry).header.timeMs > oldMs || count++ === trimEventsMax) return last;
+      last = stampOf(entry.keyText);
+    }
+  }
+  return last;
+}
+
+/**
+ * Makes a trim fail that listed the cursors before a new one was created, by rewriting the key that it compares.
+ * A follower without the right to do so risks COMPACTED instead.
+ */
+export async function fenceTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
+  try {
+    await kv.txn(
+      { compare: [{ key: keys.about, exists: true }], success: [{ append: keys.about, value: '' }] },
+      { signal },
+    );
+  } catch (error) {
+    if (!KvorumError.is(error, 'DENIED')) throw error;
+  }
+}

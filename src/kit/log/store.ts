@@ -1,0 +1,82 @@
+// What all parts of one log share, and the checks that run before its first use.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/api.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { checkNotAhead, stampOf } from '../common/stamps.js';
+import type { EventFormats } from './formats.js';
+import { parseAbout, type About, type LogKeys } from './layout.js';
+
+export class LogStore {
+  readonly kv: Kvorum;
+  readonly keys: LogKeys;
+  readonly formats: EventFormats;
+  readonly keepMs: number | undefined;
+  /** The first registration attempts of this object's followers. */
+  readonly #registering = new Set<Promise<unknown>>();
+  #writable: Promise<void> | undefined;
+
+  constructor(kv: Kvorum, keys: LogKeys, formats: EventFormats, keepMs: number | undefined) {
+    this.kv = kv;
+    this.keys = keys;
+    this.formats = formats;
+    this.keepMs = keepMs;
+  }
+
+  /** Verifies `keepMs` and the newest position. It only reads, since a follower may have no other right. */
+  async check(signal?: AbortSignal): Promise<About | undefined> {
+    const { kv, keys } = this;
+    const entry = await kv.get(keys.about, { signal });
+    const about = entry === undefined ? undefined : parseAbout(entry);
+    if (about !== undefined) this.checkKeepMs(about);
+    const floor = about?.floor ?? '';
+    const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
+    const [last] = await range.all();
+    checkNotAhead(
+      `the log ${keys.prefix}`,
+      last === undefined ? floor : stampOf(last.keyText),
+      range.revision ?? 0,
+    );
+    return about;
+  }
+
+  checkKeepMs({ keepMs }: About): void {
+    if (keepMs === this.keepMs) return;
+    const describe = (ms: number | undefined): string => (ms === undefined ? 'no keepMs' : `keepMs ${ms}`);
+    const message = `the log ${this.keys.prefix} was created with ${describe(keepMs)}, but is opened with ${describe(this.keepMs)}; pass the same value, or use a new prefix`;
+    throw new KvorumError('INVALID_ARGUMENT', message, { details: { keepMs } });
+  }
+
+  /**
+   * Resolves once events may be written. It waits for this object's new followers, so that one with `from: 'now'`
+   * receives what is published right after the call of `follow`.
+   */
+  writable(): Promise<unknown> {
+    this.#writable ??= this.#create().catch((error: unknown) => {
+      this.#writable = undefined;
+      // Only the log's settings may have been written, not the caller's event.
+      if (!KvorumError.is(error) || error.outcome === 'none') throw error;
+      throw new KvorumError(error.code, `cannot open the log ${this.keys.prefix}`, { cause: error });
+    });
+    return this.#registering.size === 0
+      ? this.#writable
+      : Promise.all([this.#writable, ...this.#registering]);
+  }
+
+  /** `attempt` must not reject. */
+  noteRegistering(attempt: Promise<unknown>): void {
+    this.#registering.add(attempt);
+    void attempt.then(() => this.#registering.delete(attempt));
+  }
+
+  async #create(): Promise<void> {
+    const { kv, keys, keepMs } = this;
+    while ((await this.check()) === undefined) {
+      const create = {
+        compare: [{ key: keys.about, exists: false }],
+        success: [{ put: keys.about, value: JSON.stringify({ keepMs, floor: '' } satisfies About) }],
+      };
+      if ((await sendUntilKnown(kv, () => kv.txn(create))).response.succeeded) return;
+    }
+  }
+}

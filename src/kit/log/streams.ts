@@ -1,0 +1,60 @@
+// Reads and erases the events of one stream.
+
+import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { pagesOf } from '../common/pages.js';
+import { encodeEvent, parseEvent, streamVersionMax, streamVersionOf } from './layout.js';
+import type { LogStore } from './store.js';
+import type { ReadStreamOptions, Recorded } from './types.js';
+
+/** Keeps a transaction below its size limit even with the longest names. */
+const erasePageMax = 100;
+
+export function readStream(
+  store: LogStore,
+  stream: string,
+  options: ReadStreamOptions,
+): AsyncIterable<Recorded> {
+  const { kv, keys, formats } = store;
+  checkName(stream, 'stream');
+  const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs']);
+  const start = keys.streamEvent(stream, checkInteger(from, 'from', 0, streamVersionMax));
+  const end = keys.streamEvent(stream, streamVersionMax + 1);
+  return {
+    async *[Symbol.asyncIterator]() {
+      for await (const page of pagesOf(kv, { start, end, ...call })) {
+        for (const entry of page) {
+          const record = parseEvent(entry);
+          const { id, type, timeMs, erased } = record.header;
+          const place = { stream, version: streamVersionOf(entry.keyText), timeMs };
+          if (erased === true) yield { id, type: undefined, data: undefined, ...place, erased };
+          else yield { id, type, data: formats.decode(record), ...place };
+        }
+      }
+    },
+  };
+}
+
+export async function eraseStream({ kv, keys }: LogStore, stream: string): Promise<number> {
+  const range = { prefix: keys.stream(checkName(stream, 'stream')), limit: erasePageMax };
+  let count = 0;
+  for (let isDone = false; !isDone;) {
+    isDone = true;
+    for await (const page of pagesOf(kv, range)) {
+      const entries = page.filter((entry) => parseEvent(entry).header.erased !== true);
+      if (entries.length === 0) continue;
+      // After a restore, the same version may belong to another event, whose header must not be replaced.
+      const erase = {
+        compare: entries.map(({ key, modRevision }) => ({ key, modRevision })),
+        success: entries.map((entry) => ({
+          put: entry.key,
+          value: encodeEvent({ ...parseEvent(entry).header, erased: true }),
+        })),
+      };
+      const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn(erase));
+      if (response.succeeded || isRepeat) count += entries.length;
+      isDone &&= response.succeeded;
+    }
+  }
+  return count;
+}

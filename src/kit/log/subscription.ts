@@ -1,0 +1,133 @@
+// `log.on`: a follower that starts one task for each event, and a worker for those tasks. The follower copies an
+// event without decoding it, so an invalid or failing event holds up only its own task and stream.
+
+import { checkOptions } from '../common/arguments.js';
+import type { Running } from '../common/running.js';
+import { schemaless, type Format } from '../common/values.js';
+import { Layout } from '../task/layout.js';
+import { retryOptionNames, retrySettingsOf } from '../task/settings.js';
+import { OpenTask } from '../task/task.js';
+import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
+import type { BatchWork } from './batch.js';
+import { OpenFollower } from './follower.js';
+import { encodeEvent, parseEvent, type EventHeader } from './layout.js';
+import { checkFollowerName, planOf } from './plan.js';
+import type { LogStore } from './store.js';
+import type { EventTasks, LogEvent, OnOptions, Subscription, SubscriptionStatus } from './types.js';
+
+/** The header of an event that is the input of a task. */
+type InputHeader = EventHeader & { readonly position: string };
+
+type EventTask = OpenTask<never, unknown, LogEvent, unknown>;
+
+/** Starting a task takes no time, so this limit is never reached. */
+const startTimeoutMs = 60_000;
+
+/** `isKnown` says whether this process can handle a type. Other events wait for software that can. */
+function taskOf(
+  store: LogStore,
+  name: string,
+  options: RetryOptions,
+  isKnown: (type: string) => boolean,
+): EventTask {
+  const { kv, keys, formats } = store;
+  const prefix = keys.follower(checkFollowerName(name));
+  const input: Format = {
+    encode: () => {
+      throw new TypeError('the tasks of log.on are started by its events');
+    },
+    decode(keyText, value) {
+      const record = parseEvent({ keyText, value });
+      return formats.eventOf(record, (record.header as InputHeader).position);
+    },
+    isNewer(value) {
+      const record = parseEvent({ keyText: prefix, value });
+      return !isKnown(record.header.type) || formats.isNewer(record);
+    },
+  };
+  return new OpenTask(kv, prefix, { input, output: schemaless }, retrySettingsOf(options));
+}
+
+export function eventTasks(store: LogStore, name: string): EventTasks {
+  const tasks = taskOf(store, name, {}, () => false);
+  return { prefix: tasks.prefix, handle: (id) => tasks.handle(id), list: (state) => tasks.list(state) };
+}
+
+/**
+ * An event's id can repeat: a task that is started again after its `keepMs` publishes under the same derived ids.
+ * The later event's task then gets the position as a suffix. Only the holder of the cursor starts these tasks, so
+ * the lookup needs no compare.
+ */
+function startingWork({ kv }: LogStore, tasks: EventTask): BatchWork {
+  const { records } = new Layout(tasks.prefix);
+  let taken = new Set<string>();
+  return {
+    kv,
+    idPrefix: tasks.prefix,
+    timeoutMs: startTimeoutMs,
+    flush: undefined,
+    async prepare(events, signal) {
+      const ids = events.filter(({ record }) => record !== undefined).map(({ id }) => id);
+      const found =
+        ids.length === 0
+          ? []
+          : await kv.getMany(
+              ids.map((id) => records + id),
+              { signal },
+            );
+      taken = new Set(ids.filter((_, at) => found[at] !== undefined));
+    },
+    handle({ header, body }, position, { tx }) {
+      const id = taken.has(header.id) ? `${header.id}.${position}` : header.id;
+      taken.add(id);
+      const input: InputHeader = { ...header, position };
+      tasks.startEncoded(tx, encodeEvent(input, body), { id, key: header.stream });
+    },
+  };
+}
+
+export class OpenSubscription implements Subscription {
+  readonly started: Promise<void>;
+  readonly #follower: OpenFollower;
+  readonly #worker: Running<WorkerStatus>;
+
+  constructor(store: LogStore, name: string, given: unknown, options: OnOptions) {
+    const known = ['from', 'parallel', 'ttlMs', ...retryOptionNames] as const;
+    const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
+    const handlers = store.formats.handlersOf<TaskContext>(given);
+    const tasks = taskOf(store, name, retry, (type) => handlers.has(type));
+    const plan = planOf(store, 'on', name, handlers, { from, ttlMs }, startingWork(store, tasks));
+    this.#worker = tasks.work((event, context) => handlers.get(event.type)?.(event, context), {
+      parallel,
+      ttlMs,
+    });
+    this.#follower = new OpenFollower(plan);
+    this.started = this.#follower.started;
+    // A follower that is refused, for example because it was forgotten, must not leave its worker behind.
+    void this.#follower.done.then(() => this.#worker.close());
+  }
+
+  async status(): Promise<SubscriptionStatus> {
+    const follower = await this.#follower.status();
+    const worker = await this.#worker.status();
+    return { ...worker, lag: worker.lag + follower.lag, follower };
+  }
+
+  on(event: 'error', listener: (error: Error) => void): this {
+    for (const part of [this.#follower, this.#worker]) part.on(event, listener);
+    return this;
+  }
+
+  off(event: 'error', listener: (error: Error) => void): this {
+    for (const part of [this.#follower, this.#worker]) part.off(event, listener);
+    return this;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#follower.close(), this.#worker.close()]);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

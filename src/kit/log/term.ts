@@ -1,0 +1,96 @@
+// What a follower does while it holds the lock: it reads a page, runs it as a batch, and adapts the size of the
+// next one. Its only durable state is the cursor, which is read again with every page.
+
+import { KvorumError } from '../../base/errors.js';
+import { backoffMs, pause } from '../common/backoff.js';
+import { onlyKey, waitForChange } from '../common/changes.js';
+import { Batch, blockedCursor, type BatchOutcome } from './batch.js';
+import { writeCursor, type CursorState } from './cursors.js';
+import { EventReader, type PageEvent } from './event-reader.js';
+import { missingTypes, type FollowerPlan } from './plan.js';
+import { fenceTrims, startTrimming } from './retention.js';
+
+const retryMsFirst = 100;
+const retryMsMax = 30_000;
+
+export class Term {
+  readonly #plan: FollowerPlan;
+  readonly #signal: AbortSignal;
+  readonly #report: (error: unknown) => void;
+  readonly #reader: EventReader;
+  #size: number;
+  /** How many more batches have one event, so that an event that ends the process is found. */
+  #singles = 0;
+  #hasStarted = false;
+  /** Consecutive batches that committed nothing. */
+  #retries = 0;
+
+  constructor(plan: FollowerPlan, signal: AbortSignal, report: (error: unknown) => void) {
+    this.#plan = plan;
+    this.#signal = signal;
+    this.#report = report;
+    this.#reader = new EventReader(plan.store, plan.name, (type) => plan.types.includes(type));
+    this.#size = plan.batch;
+  }
+
+  /** Follows the log. Returns when the cursor is no longer one that this software may move. */
+  async run(): Promise<void> {
+    const { store, kind, types } = this.#plan;
+    const { kv, keys } = store;
+    const signal = this.#signal;
+    for (;;) {
+      const page = await this.#reader.read(this.#singles > 0 ? 1 : this.#size, signal);
+      const { cursor } = page.state;
+      if (cursor?.kind !== kind || missingTypes(this.#plan, cursor).length > 0) return;
+      const state = { ...page.state, cursor };
+      const [first, ...rest] = page.events;
+      startTrimming(store);
+      if (JSON.stringify(cursor.types) !== JSON.stringify(types)) {
+        await writeCursor(kv, state, { ...cursor, types }, signal);
+      } else if (first === undefined) {
+        const ranges = [keys.eventsAfter(cursor.position), onlyKey(state.key)];
+        await waitForChange(kv, ranges, state.revision, signal);
+      } else if (!this.#hasStarted) {
+        await this.#start(state, first);
+      } else {
+        await this.#after(await new Batch(this.#plan.work, state, [first, ...rest], signal).run(), state);
+      }
+    }
+  }
+
+  /** Counts this start in the cursor, because a handler that ends its process cannot record an error. */
+  async #start(state: CursorState, event: PageEvent): Promise<void> {
+    const { kv, keys, keepMs } = this.#plan.store;
+    const { starts = 0, position, blocked } = state.cursor;
+    if (keepMs !== undefined && position === '') await fenceTrims(kv, keys, this.#signal);
+    const message = `${starts} processes in a row ended or lost their lock while handling this event`;
+    const failure = { event, error: new KvorumError('LOCK_LOST', message) };
+    const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
+    await writeCursor(kv, state, { ...cursor, starts: starts + 1 }, this.#signal);
+    if (starts > 0) this.#singles = this.#plan.batch;
+    if (blocked !== undefined) this.#size = 1;
+    this.#hasStarted = true;
+  }
+
+  async #after(outcome: BatchOutcome, { key }: CursorState): Promise<void> {
+    const { kv } = this.#plan.store;
+    if (outcome.kind === 'retry') {
+      this.#size = outcome.size;
+      if (++this.#retries > 1)
+        await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
+      return;
+    }
+    const { cursor, failure } = outcome;
+    this.#reader.expectCursorAt(cursor.position);
+    this.#retries = 0;
+    this.#singles = Math.max(0, this.#singles - 1);
+    this.#size = failure === undefined ? Math.min(this.#size * 2, this.#plan.batch) : 1;
+    if (failure === undefined) return;
+    this.#report(failure.error);
+    // A `skip` changes the cursor, and ends the wait.
+    const { entry, revision } = await kv.getWithRevision(key, { signal: this.#signal });
+    if (entry?.text() !== JSON.stringify(cursor)) return;
+    const delayMs = backoffMs(kv.clock, cursor.blocked?.attempts ?? 1, retryMsFirst, retryMsMax);
+    await waitForChange(kv, [onlyKey(key)], revision, this.#signal, delayMs);
+  }
+}

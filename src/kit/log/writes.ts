@@ -1,0 +1,182 @@
+// Publishes and appends events, alone or inside a transaction. A position is assigned at the commit, so no event
+// can appear before one that a follower has already seen.
+
+import { defined } from '../../base/assert.js';
+import { KvorumError } from '../../base/errors.js';
+import { describeArgument, invalid, isArray } from '../../client/arguments.js';
+import { controlOf } from '../../client/transactions/control.js';
+import type { CompareOptions, TransactionScope } from '../../client/transactions/types.js';
+import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { newId } from '../common/ids.js';
+import { pagesOf } from '../common/pages.js';
+import { stampAfter, stampOf } from '../common/stamps.js';
+import { encodeEvent, parseEvent, streamVersionMax, streamVersionOf } from './layout.js';
+import { startTrimming } from './retention.js';
+import type { LogStore } from './store.js';
+import type { AppendOptions, Log, LogScope } from './types.js';
+
+const appendEventsMax = 1_000;
+
+export async function publish(store: LogStore, event: unknown): ReturnType<Log['publish']> {
+  const { id, value } = preparePublish(store, event);
+  await store.writable();
+  startTrimming(store);
+  const { results } = await store.kv.txn({ success: [{ putStamped: store.keys.events, value }] });
+  return { id, position: stampOf(defined(results[0]?.entry, 'the published event').keyText) };
+}
+
+export function publishIn(
+  store: LogStore,
+  tx: TransactionScope,
+  event: unknown,
+): ReturnType<LogScope['publish']> {
+  const { id, value } = preparePublish(store, event, tx);
+  tx.putStamped(store.keys.events, value);
+  controlOf(tx).waitFor(store.writable().then(() => startTrimming(store)));
+  return { id };
+}
+
+function preparePublish(
+  store: LogStore,
+  event: unknown,
+  tx?: TransactionScope,
+): { id: string; value: Uint8Array } {
+  const { type, body } = store.formats.encode('publish', event);
+  const id = newId(store.kv, tx);
+  return { id, value: encodeEvent({ id, type, timeMs: Math.floor(store.kv.clock.wallMs()) }, body) };
+}
+
+/** The arguments of `append`, not yet validated. */
+type AppendArguments = readonly [stream: string, events: readonly unknown[], options: AppendOptions];
+
+interface Append {
+  readonly stream: string;
+  readonly expected: number;
+  /** The stream's version afterwards. */
+  readonly version: number;
+  readonly ids: readonly string[];
+  /** The key of the expected version, which must exist; `undefined` for a new stream. */
+  readonly lastKey: string | undefined;
+  /** The key of the first new version, which must not exist. */
+  readonly nextKey: string;
+  readonly records: readonly {
+    readonly key: string;
+    readonly value: Uint8Array;
+    readonly header: Uint8Array;
+  }[];
+}
+
+function prepareAppend(
+  store: LogStore,
+  [stream, events, options]: AppendArguments,
+  tx?: TransactionScope,
+): Append {
+  const { kv, keys, formats } = store;
+  if (store.keepMs !== undefined) {
+    throw invalid(
+      `the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`,
+    );
+  }
+  checkName(stream, 'stream');
+  const given = checkOptions(options ?? {}, 'append', ['expected']);
+  const expected = checkInteger(given.expected, 'expected', 0, streamVersionMax - appendEventsMax);
+  if (!isArray(events) || events.length === 0) {
+    throw invalid(`append takes an array of at least one event, not ${describeArgument(events)}`);
+  }
+  if (events.length > appendEventsMax) {
+    const message = `append was given ${events.length} events, but the limit is ${appendEventsMax}; append them in parts`;
+    throw new KvorumError('TOO_LARGE', message, { details: { count: events.length, max: appendEventsMax } });
+  }
+  const timeMs = Math.floor(kv.clock.wallMs());
+  const records = Array.from(events, (event, at) => {
+    const { type, body } = formats.encode('append', event);
+    const header = { id: newId(kv, tx), type, timeMs, stream, version: expected + at + 1 };
+    const key = keys.streamEvent(stream, header.version);
+    return { id: header.id, key, value: encodeEvent(header, body), header: encodeEvent(header) };
+  });
+  return {
+    stream,
+    expected,
+    version: expected + records.length,
+    ids: records.map(({ id }) => id),
+    lastKey: expected === 0 ? undefined : keys.streamEvent(stream, expected),
+    nextKey: keys.streamEvent(stream, expected + 1),
+    records,
+  };
+}
+
+export async function append(store: LogStore, ...given: AppendArguments): ReturnType<Log['append']> {
+  const { kv, keys } = store;
+  const prepared = prepareAppend(store, given);
+  const { version, ids, lastKey, nextKey, records } = prepared;
+  await store.writable();
+  const compare: CompareOptions[] = [{ key: nextKey, exists: false }];
+  if (lastKey !== undefined) compare.push({ key: lastKey, exists: true });
+  const success = records.flatMap(({ key, value, header }) => [
+    { put: key, value },
+    { putStamped: keys.events, value: header },
+  ]);
+  const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn({ compare, success }));
+  const position = response.succeeded
+    ? stampOf(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
+    : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(stillUnknown));
+  if (typeof position === 'string') return { version, position, ids };
+  const newest = { prefix: keys.stream(prepared.stream), reverse: true, limit: 1, keysOnly: true };
+  const [last] = await kv.range(newest).all();
+  throw versionConflict(prepared, last?.keyText);
+}
+
+/** Finds the last event of an append whose response was lost; `undefined` if that append was not applied. */
+async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Promise<string | undefined> {
+  const id = sent.ids.at(-1);
+  const entry = await kv.get(keys.streamEvent(sent.stream, sent.version));
+  if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
+  // After a restore, `createRevision` is above the stamp, so search backwards from it.
+  const range = { start: keys.events, end: keys.events + stampAfter(entry.createRevision), reverse: true };
+  for await (const page of pagesOf(kv, range)) {
+    const found = page.find((stored) => parseEvent(stored).header.id === id);
+    if (found !== undefined) return stampOf(found.keyText);
+  }
+  return undefined;
+}
+
+function stillUnknown(cause: unknown): never {
+  const message = 'append: the response was lost, and the stream could not be read to learn the outcome';
+  throw new KvorumError(KvorumError.is(cause) ? cause.code : 'INTERNAL', message, {
+    outcome: 'unknown',
+    cause,
+  });
+}
+
+export async function appendIn(
+  store: LogStore,
+  tx: TransactionScope,
+  ...given: AppendArguments
+): ReturnType<LogScope['append']> {
+  const prepared = prepareAppend(store, given, tx);
+  const { stream, version, ids, lastKey, nextKey, records } = prepared;
+  controlOf(tx).waitFor(store.writable());
+  const [next, last] = await Promise.all([tx.get(nextKey), lastKey === undefined ? true : tx.get(lastKey)]);
+  // A concurrent append in the same transaction may have buffered this version during the reads.
+  if (next !== undefined || last === undefined || controlOf(tx).hasWritten(nextKey)) {
+    const [newest] = await tx.range({
+      prefix: store.keys.stream(stream),
+      reverse: true,
+      limit: 1,
+      keysOnly: true,
+    });
+    throw versionConflict(prepared, newest?.keyText);
+  }
+  for (const { key, value, header } of records) {
+    tx.put(key, value);
+    tx.putStamped(store.keys.events, header);
+  }
+  return { version, ids };
+}
+
+function versionConflict({ stream, expected }: Append, newestKey: string | undefined): KvorumError {
+  const version = newestKey === undefined ? 0 : streamVersionOf(newestKey);
+  const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expected} was expected; read it again and retry`;
+  return new KvorumError('CONFLICT', message, { details: { stream, expected, version } });
+}
