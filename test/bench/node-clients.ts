@@ -1,7 +1,7 @@
 // Systems for `npm run bench:run -- peers`, each driven from this process through its usual Node client, as
 // kvorum is. The clients are installed into a separate directory on first use.
 
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -124,18 +124,23 @@ interface NatsBucket {
   get(key: string): Promise<unknown>;
 }
 
-async function load<T>(name: string): Promise<T> {
-  if (!existsSync(join(clientsDirectory, 'node_modules', name))) {
-    mkdirSync(clientsDirectory, { recursive: true });
-    const flags = ['install', '--silent', '--no-audit', '--no-fund', '--prefix', clientsDirectory];
-    execFileSync('npm', [...flags, ...clientPackages], { stdio: 'inherit' });
+/** Imports a package from `directory`, after installing `packages` there if it is missing. */
+export async function load<T>(
+  name: string,
+  directory = clientsDirectory,
+  packages = clientPackages,
+): Promise<T> {
+  if (!existsSync(join(directory, 'node_modules', name))) {
+    mkdirSync(directory, { recursive: true });
+    const flags = ['install', '--silent', '--no-audit', '--no-fund', '--prefix', directory];
+    execFileSync('npm', [...flags, ...packages], { stdio: 'inherit' });
   }
-  const path = createRequire(join(clientsDirectory, 'index.js')).resolve(name);
+  const path = createRequire(join(directory, 'index.js')).resolve(name);
   return (await import(pathToFileURL(path).href)) as T;
 }
 
 /** Finds the program in the directory named by `variable`, or on PATH. */
-function programOf(name: string, variable: string): string {
+export function programOf(name: string, variable: string): string {
   const directory = process.env[variable];
   const path = directory === undefined ? name : join(directory, name);
   try {
@@ -151,8 +156,8 @@ function versionOf(program: string): string {
   return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? text.trim();
 }
 
-function start(program: string, flags: readonly string[]): ChildProcess {
-  const child = spawn(program, flags, { stdio: 'ignore' });
+export function start(program: string, flags: readonly string[], options: SpawnOptions = {}): ChildProcess {
+  const child = spawn(program, flags, { stdio: 'ignore', ...options });
   const ended = new Promise((resolve) => child.once('close', resolve));
   onCleanup(() => {
     child.kill();

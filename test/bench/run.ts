@@ -10,6 +10,7 @@ const benchmarks = new Map([
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
+  ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
   ['leases', 'the cost of leases, locks and typed collections'],
   ['mirror', 'the lag of a mirror cluster'],
