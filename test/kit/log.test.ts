@@ -198,7 +198,7 @@ describe('erase', () => {
       const slow = cluster.client();
       const txn = slow.txn.bind(slow);
       slow.txn = async (...given) => {
-        await (restored ??= cluster.restore(backup).then(() => slow.get('reconnect')));
+        await (restored ??= cluster.restore(backup).then(() => slow.get('reconnect').catch(() => 0)));
         return txn(...given);
       };
       await log(slow, 'log/', schemas).erase('a');

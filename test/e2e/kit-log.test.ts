@@ -1,0 +1,107 @@
+// The guides to logs, discovery and migrations, and the commands for the kit, against real nodes.
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
+import { Fatal, log, migrate, service, task } from '../../src/kit/index.js';
+import { until } from '../waiting.js';
+import { cleanUpAll, runCommand, startCluster, steadyLeader, type TestCluster } from './processes.js';
+import { runExamples } from './run-examples.js';
+
+let running: TestCluster;
+beforeAll(async () => {
+  running = await startCluster(steadyLeader);
+});
+afterAll(cleanUpAll);
+
+const run = (line: string) => runCommand(line.split(' '), { environment: running.environment });
+
+async function linesOf(line: string): Promise<string[]> {
+  const { code, stdout, stderr } = await run(line);
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  return stdout.split('\n').slice(0, -1);
+}
+
+const jsonOf = async (line: string): Promise<unknown[]> =>
+  (await linesOf(`${line} --json`)).map((text) => JSON.parse(text) as unknown);
+
+test.for([
+  ['kit', ['a passing failure', 'true 250']],
+  ['events', ['1 tea', '2 post', 'the stream is at 2', '6 0', '4 x coffee', '{ seconds: 300n }', '2']],
+  ['discovery', ['10.0.0.5:8080', "[ 'north' ]", '[]']],
+  ['migrations', ['default-currency,index-by-email', '2', '0', 'members/1']],
+] as const)('the examples of guides/%s.md print what they say', async ([page, lines]) => {
+  expect(await runExamples(`guides/${page}.md`, running.cluster.endpoints)).toEqual(lines);
+});
+
+test('kvorum log lists events and followers, skips and forgets', async () => {
+  const events = log(running.client, 'cli/', {
+    Said: { schema: z.string(), version: 2, upgrade: String },
+    Sent: { schema: z.instanceof(Uint8Array), codec: 'raw' },
+  });
+  const said = await events.append('a\tb', [{ type: 'Said', data: 'hello' }], { expected: 0 });
+  const sent = await events.publish({ type: 'Sent', data: Uint8Array.of(255) });
+  expect(await jsonOf('log events cli/')).toMatchObject([
+    { position: said.position, type: 'Said', stream: 'a\tb', version: 1, schemaVersion: 2, data: 'hello' },
+    { ...sent, rawBase64: '/w==' },
+  ]);
+  const [oldest = '', ...rest] = await linesOf('log events cli/ --limit 1');
+  expect([oldest.split('\t').slice(2, 6), rest]).toEqual([[said.ids[0], 'Said', 'a\\tb', '1'], []]);
+
+  await using follower = events.follow('f', { Said: () => Promise.reject(new Error('two\nlines')) });
+  follower.on('error', () => undefined);
+  const { id } = await until(async () => (await follower.status()).blocked, 'a blocked follower');
+  expect(await linesOf('log followers cli/')).toEqual([
+    `f\tfollow\tblocked\t-\t2\t${id}\tError: two\\nlines`,
+  ]);
+  expect(await jsonOf(`log skip cli/ f ${id}`)).toEqual([{ follower: 'f', skipped: id }]);
+  await follower.reached(sent.position);
+  expect(await jsonOf('log followers cli/')).toMatchObject([{ name: 'f', lag: 0, position: sent.position }]);
+  expect(await linesOf('log forget cli/ f')).toEqual(['forgot f']);
+  expect(await run('log forget cli/ f')).toMatchObject({ code: 3 });
+  expect(await run('log events cli')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('end in a separator'),
+  });
+});
+
+test('kvorum task lists, retries, cancels and discards', async () => {
+  const jobs = task(running.client, 'jobs/', { input: z.number() });
+  const worker = jobs.work(() => Promise.reject(new Fatal('broken'))).on('error', () => undefined);
+  for (const id of ['a', 'b']) await expect((await jobs.start(1, { id })).result()).rejects.toThrow('broken');
+  await worker.close();
+  const dead = { state: 'dead', error: { message: 'broken' } };
+  expect(await jsonOf('task list jobs/')).toMatchObject([
+    { id: 'a', ...dead },
+    { id: 'b', ...dead },
+  ]);
+  expect(await jsonOf('task retry jobs/ a')).toMatchObject([{ id: 'a', state: 'ready' }]);
+  expect(await run('task discard jobs/ a')).toMatchObject({
+    code: 4,
+    stderr: expect.stringContaining('a is ready'),
+  });
+  expect(await jsonOf('task cancel jobs/ a')).toMatchObject([{ state: 'cancelled' }]);
+  expect(await jsonOf('task discard jobs/ b')).toMatchObject([{ state: 'discarded' }]);
+  expect(await linesOf('task list jobs/ --state cancelled')).toEqual([
+    expect.stringMatching(/^a\tcancelled\t/),
+  ]);
+  expect(await run('task retry jobs/ c')).toMatchObject({ code: 3 });
+});
+
+test('kvorum service list and kvorum migration status show the stored state', async () => {
+  const instance = { address: 'host:80', meta: { zone: 1 } };
+  await using registration = await service(running.client, 'cli-services/web/').register(instance, {
+    ttlMs: 600_000,
+  });
+  expect(await jsonOf('service list cli-services/')).toEqual([
+    { service: 'cli-services/web/', id: registration.id, ...instance, ttlMs: 600_000 },
+  ]);
+  const list = [
+    { id: 'a', up: () => undefined },
+    { id: 'b', up: () => Promise.reject(new Error('broken')) },
+  ];
+  await expect(migrate(running.client, 'cli-migrations/', list)).rejects.toThrow('broken');
+  expect(await jsonOf('migration status cli-migrations/')).toMatchObject([
+    { id: 'a', state: 'applied' },
+    { id: 'b', state: 'failed', error: { message: 'broken' } },
+  ]);
+});
