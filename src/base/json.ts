@@ -14,6 +14,8 @@ const literal = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)
 export interface JsonOptions {
   /** The most values, at all levels together. More throw a `RangeError`. Default: no limit. */
   readonly valuesMax?: number;
+  /** The most properties of one object. More throw a `RangeError`. Default: no limit. */
+  readonly propertiesMax?: number;
   /** Converts a number, given as it was written. Default: `Number`. */
   readonly numberOf?: (written: string) => unknown;
 }
@@ -84,7 +86,9 @@ class JsonParser {
       const message = `duplicate key ${JSON.stringify(key)}, first used on line ${this.position(earlier).line}`;
       throw this.error(message, start);
     }
-    keyOffsets.set(key, start);
+    const { propertiesMax = Infinity } = this.options;
+    if (keyOffsets.set(key, start).size > propertiesMax)
+      throw new RangeError(`an object has more than ${propertiesMax} properties`);
     if (!this.accept(':')) throw this.unexpected('a colon');
     return [key, this.value(depth + 1)];
   }

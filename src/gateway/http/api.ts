@@ -11,6 +11,7 @@ import { authenticate } from './authenticate.js';
 import { BrowserRules, preflightHeaders } from './browser.js';
 import { headerOf } from './headers.js';
 import { parseJsonBody } from './json-body.js';
+import { largeBodyBytes, ParseQueue } from './parse-queue.js';
 import { errorReply, HttpError, invalid } from './problem.js';
 import { revisionHeader, type Reply } from './reply.js';
 import { RequestSweeper } from './request-sweeper.js';
@@ -49,6 +50,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
     ...(backend.cluster()?.members ?? []).map(({ address }) => address),
   ]);
   const sweeper = new RequestSweeper(backend, report);
+  const parses = new ParseQueue(backend.env);
   const handle = async (request: ApiRequest): Promise<Reply> => {
     let cors: Record<string, string> | undefined;
     let reply: Reply;
@@ -56,7 +58,9 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
       browserRules.checkHost(request);
       cors = browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
-      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, request);
+      reply = isPreflight
+        ? { status: 204, headers: { ...preflightHeaders } }
+        : await serve(backend, parses, request);
     } catch (error) {
       const isExpected = error instanceof HttpError || KvorumError.is(error);
       reply = errorReply(isExpected ? error : internalError(request, error, report));
@@ -69,7 +73,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
   return { handle, browserRules, stop: () => sweeper.stop() };
 }
 
-async function serve(backend: Backend, request: ApiRequest): Promise<Reply> {
+async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
   const { endpoint, pathValue } = router.match(request.method, request.path);
   const { route } = endpoint;
   const principal = await authenticate(request);
@@ -80,7 +84,12 @@ async function serve(backend: Backend, request: ApiRequest): Promise<Reply> {
   if (route.body !== undefined) bytes = await request.body(route.body.bytesMax);
   else if ((request.headers['content-length'] ?? request.headers['transfer-encoding']) !== undefined)
     await rejectBody(route, request);
-  const json = route.body?.schema === undefined ? undefined : parseJsonBody(bytes, route.body.schema);
+  const schema = route.body?.schema;
+  let json: unknown;
+  if (schema !== undefined) {
+    const parse = (): unknown => parseJsonBody(bytes, schema);
+    json = bytes.length < largeBodyBytes ? parse() : await parses.run(parse, request.signal);
+  }
   const call = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };
   return await route.handle({ backend, request, call, parameters, bytes, json });
 }

@@ -7,8 +7,8 @@ import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
 import { invalid } from './problem.js';
 
-/** Enough for the largest transaction. It bounds the time for which one body blocks the event loop. */
-const valuesMax = 100_000;
+/** Enough for the largest transaction. They bound the time for which one body blocks the event loop. */
+const limits = { valuesMax: 100_000, propertiesMax: 1_000 };
 
 /** A number that a double would change, such as `1.10` or an integer above 2^53. */
 export class WrittenNumber {
@@ -46,7 +46,7 @@ function jsonOf(bytes: Uint8Array): unknown {
       asBuffer(bytes)
         .toString()
         .replace(/^\ufeff/, ''),
-      { valuesMax, numberOf },
+      { ...limits, numberOf },
     );
   } catch (error) {
     const { message } = error as Error;
@@ -58,8 +58,8 @@ function jsonOf(bytes: Uint8Array): unknown {
 /** A phrase to follow the name of the field. A schema's own message takes precedence. */
 export function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
   if (issue.code === 'unrecognized_keys') {
-    const known = Object.keys((issue.inst as z.ZodObject | undefined)?.shape ?? {}).join(', ') || 'none';
-    return `has the unknown field ${JSON.stringify(issue.keys[0]?.slice(0, 80))}; its fields are: ${known}`;
+    const known = Object.keys((issue.inst as z.ZodObject | undefined)?.shape ?? {}).join(', ');
+    return `has the unknown field ${JSON.stringify(issue.keys[0]?.slice(0, 80))}${known && `; its fields are ${known}`}`;
   }
   if (issue.code !== 'invalid_type') return undefined;
   return issue.input === undefined ? 'is missing' : `must be of type ${issue.expected}`;

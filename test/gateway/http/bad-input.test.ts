@@ -133,6 +133,7 @@ describe('a request is rejected without effect', () => {
     const responses = [
       await http.put(`/kv/${'k'.repeat(4_097)}`, ''),
       await http.put('/kv/a', new Uint8Array(1_048_577)),
+      await http.post('/txn', { ...Array.from({ length: 1_001 }, () => 0) }),
       await http.post('/txn', `{"success":[${'0,'.repeat(100_000)}0]}`),
       await http.post('/txn', `${'{"success":[{"transaction":'.repeat(4)}{}${'}]}'.repeat(4)}`),
     ];

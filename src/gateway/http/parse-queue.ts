@@ -1,0 +1,48 @@
+// Parses large request bodies one at a time, and after each leaves the event loop free for as long as it took.
+// The largest take over 100 ms, so a few that arrive together would otherwise delay heartbeats into an election.
+
+import { KvorumError } from '../../base/errors.js';
+import type { BackendEnv } from '../backend.js';
+
+/** A smaller body is parsed at once, in a few milliseconds at most. */
+export const largeBodyBytes = 32 * 1_024;
+
+export class ParseQueue {
+  private readonly env: Pick<BackendEnv, 'clock' | 'timers'>;
+  /** At most one per connection. Their bodies count towards the shared buffer budget. */
+  private readonly waiting = new Set<() => void>();
+  private isPausing = false;
+
+  constructor(env: Pick<BackendEnv, 'clock' | 'timers'>) {
+    this.env = env;
+  }
+
+  /** Settles as `parse` does. If the signal aborts first, it rejects with `ABORTED` and frees the body. */
+  run<T>(parse: () => T, signal: AbortSignal): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const abort = (): void => {
+        this.waiting.delete(start);
+        reject(new KvorumError('ABORTED', 'the request ended before its body was parsed; retry'));
+      };
+      const start = (): void => {
+        signal.removeEventListener('abort', abort);
+        resolve(new Promise((parsed) => parsed(parse())));
+      };
+      if (signal.aborted) return abort();
+      signal.addEventListener('abort', abort);
+      this.waiting.add(start);
+      if (!this.isPausing) this.next();
+    });
+  }
+
+  private next(): void {
+    const { clock, timers } = this.env;
+    const [start] = this.waiting;
+    this.isPausing = start !== undefined;
+    if (start === undefined) return;
+    this.waiting.delete(start);
+    const startedMs = clock.nowMs();
+    start();
+    timers.set(Math.ceil(clock.nowMs() - startedMs), () => this.next());
+  }
+}
