@@ -130,13 +130,15 @@ test('push and done succeed when they were applied and their results are compact
       await kv.compact((await kv.put('other', '')).revision);
       await cluster.advance(5_000);
       cluster.heal();
-      const result = await writing;
-      expect(txn.mock.settledResults.at(-1)).toMatchObject({ value: { code: 'RESULT_GONE' } });
-      return result;
+      return writing;
     };
     await worker.put('started', '');
     const { revision } = await withLostResult(() => queue.push('letter', { timeoutMs: 30_000 }), 1);
+    const pushed = txn.mock.settledResults.at(-1);
     const job = await queue.take();
     expect(job.entry.createRevision).toBe(revision);
+    // The result of a stamped put needs no history.
+    expect(pushed).toMatchObject({ value: { results: [{ entry: { keyText: job.entry.keyText } }] } });
     await withLostResult(() => job.done({ timeoutMs: 30_000 }), 0);
+    expect(txn.mock.settledResults.at(-1)).toMatchObject({ value: { code: 'RESULT_GONE' } });
   }));
