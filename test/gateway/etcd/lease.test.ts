@@ -1,0 +1,99 @@
+// etcd's Lease service through a follower, in virtual time.
+
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { KvorumError } from '../../../src/base/errors.js';
+import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { followerOf } from '../backends.js';
+import { EtcdNode, statusOf } from './harness.js';
+
+let cluster: TestCluster;
+let node: EtcdNode;
+
+beforeAll(async () => {
+  cluster = await testCluster({ seed: 4 });
+  node = new EtcdNode(cluster, followerOf(cluster));
+});
+afterEach(() => vi.restoreAllMocks());
+afterAll(() => cluster.close());
+
+const grant = (TTL: number, ID = 0n) => node.call('Lease.LeaseGrant', { TTL, ID });
+const user = (name: string) => ({ principal: { name: `kvorum://test/user/${name}` } });
+
+test('ids and TTLs of grants', async () => {
+  expect(await grant(-5, 7n)).toMatchObject({ ID: 7n, TTL: 2 });
+  expect(await statusOf(grant(10, 7n))).toBe('9 etcdserver: lease already exists');
+  expect((await grant(9_000_000_000)).TTL).toBe(9_000_000_000);
+  expect(await statusOf(grant(9_000_000_001))).toBe('11 etcdserver: too large lease TTL');
+  for (const ID of [-1n, 2n ** 53n]) {
+    expect(await statusOf(grant(10, ID))).toMatch(/^3 kvorum: lease ID/);
+    expect(await statusOf(node.call('Lease.LeaseRevoke', { ID }))).toBe(
+      '5 etcdserver: requested lease not found',
+    );
+    expect(await node.call('Lease.LeaseTimeToLive', { ID })).toMatchObject({ ID, TTL: -1 });
+  }
+});
+
+test('a lease is listed with its keys and its running TTL, and any user can revoke it', async () => {
+  const { ID } = await node.call('Lease.LeaseGrant', { TTL: 600 }, user('ada'));
+  for (const key of ['b', 'a']) await node.put(key, 'v', { lease: Number(ID) });
+  await cluster.advance(2_200);
+  expect(await node.call('Lease.LeaseTimeToLive', { ID, keys: true })).toMatchObject({
+    TTL: 597,
+    grantedTTL: 600,
+    keys: ['a', 'b'],
+  });
+  expect((await node.call('Lease.LeaseTimeToLive', { ID })).keys).toEqual([]);
+  expect((await node.call('Lease.LeaseLeases', {})).leases).toContainEqual({ ID });
+  await node.call('Lease.LeaseRevoke', { ID }, user('bob'));
+  expect((await node.call('KV.Range', { key: 'a', range_end: 'c' })).count).toBe(0);
+  expect((await node.call('Lease.LeaseTimeToLive', { ID })).TTL).toBe(-1);
+});
+
+test('keep-alives of one tick become one command, are answered in order, and a half-close ends the stream', async () => {
+  const [short, long] = [(await grant(30)).ID, (await grant(60)).ID];
+  const execute = vi.spyOn(node.backend, 'execute');
+  const stream = node
+    .open('Lease.LeaseKeepAlive')
+    .send(...[long, -1n, 12_345n, short, long].map((ID) => ({ ID })));
+  stream.halfClose();
+  expect((await stream.take(5)).map(({ ID, TTL }) => [ID, TTL])).toEqual([
+    [long, 60],
+    [-1n, 0],
+    [12_345n, 0],
+    [short, 30],
+    [long, 60],
+  ]);
+  expect([await stream.ended(), execute.mock.calls.length]).toEqual(['OK', 1]);
+});
+
+test('a keep-alive that fails ends the stream instead of reporting TTL 0', async () => {
+  const { ID } = await grant(30);
+  vi.spyOn(node.backend, 'execute').mockRejectedValueOnce(new KvorumError('OVERLOADED', 'busy'));
+  const stream = node.open('Lease.LeaseKeepAlive').send({ ID }, { ID });
+  expect([await stream.ended(), stream.responses]).toEqual(['14 etcdserver: request timed out', []]);
+});
+
+test('a keep-alive reports the remaining time, and renews again if none remains', async () => {
+  const { ID } = await grant(30);
+  const late = (remainingMs: number) =>
+    ({
+      kind: 'written',
+      code: 'OK',
+      revision: 1,
+      count: 1,
+      current: undefined,
+      leases: [{ state: 'alive', remainingMs }],
+    }) as const;
+  vi.spyOn(node.backend, 'execute').mockResolvedValueOnce(late(0)).mockResolvedValueOnce(late(4_100));
+  expect(await node.open('Lease.LeaseKeepAlive').send({ ID }).take(1)).toMatchObject([{ TTL: 5 }]);
+});
+
+test('the native lease of another user is denied, not reported as missing', async () => {
+  await node.backend.execute(
+    { kind: 'write', operation: { kind: 'grantLease', leaseId: 99, ttlMs: 60_000 } },
+    user('ada'),
+  );
+  const denied = '7 etcdserver: permission denied';
+  expect(await node.open('Lease.LeaseKeepAlive', user('bob')).send({ ID: 99n }).ended()).toBe(denied);
+  expect(await statusOf(node.call('Lease.LeaseTimeToLive', { ID: 99n }, user('bob')))).toBe(denied);
+});
