@@ -1,5 +1,6 @@
 // Exponential backoff, and waits that end early instead of failing. This file has no Node imports.
 
+import { listenTo, stopListening } from '../../client/abort-signals.js';
 import type { Kvorum } from '../../client/api.js';
 import { kitLimits } from './limits.js';
 
@@ -20,11 +21,12 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   return new Promise((resolve) => {
     const end = (isElapsed: boolean): void => {
       cancel();
-      signal?.removeEventListener('abort', onAbort);
+      if (signal !== undefined) stopListening(signal, waiter);
       resolve(isElapsed);
     };
-    const onAbort = (): void => end(false);
+    const waiter = { cancel: (): void => end(false) };
     const cancel = clock.setTimer(Math.min(delayMs, kitLimits.delayMsMax), (isClosed) => end(!isClosed));
-    signal?.addEventListener('abort', onAbort);
+    // Many waits may share a signal, and Node warns above ten listeners.
+    if (signal !== undefined) listenTo(signal, waiter);
   });
 }

@@ -84,6 +84,10 @@ export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticke
   });
   const waiter = results[1]?.entries?.[0];
   if (waiter === undefined) {
+    // In a queue that was copied to a store with lower revisions, later waiters have smaller stamps.
+    if (waitedAt !== '' && results[0]?.entry?.text() !== '1') {
+      return planRelease(kv, layout, { ...ticket, waitedAt: undefined });
+    }
     const modRevision = results[0]?.entry?.modRevision ?? 0;
     return {
       compare: [{ key: counter, modRevision }],

@@ -16,6 +16,8 @@ import { Scheduler } from './scheduler.js';
 import type { Slots } from './slots.js';
 import { Sweeper } from './sweeper.js';
 
+/** How long a stopping worker lets its handlers run, so that those which are about to return can commit. */
+const graceMs = 100;
 /** How long a stopping worker tries to give its tasks back. The rest is requeued when its lease ends. */
 const giveBackMs = 5_000;
 
@@ -67,7 +69,6 @@ export class Session {
   end(reason: unknown): void {
     if (this.#ending.signal.aborted) return;
     this.#ending.abort(reason);
-    for (const execution of this.#slots.active.keys()) execution.stop(!this.#lease.isAlive);
     for (const wakeup of Object.values(this.#wakeups)) wakeup.notify();
   }
 
@@ -78,6 +79,7 @@ export class Session {
     const ending = new Promise((resolve) => signal.addEventListener('abort', resolve));
     this.#lease.signal.addEventListener('abort', () => {
       this.end(new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease; its tasks will run again'));
+      this.#stopAll();
       this.#ended.abort();
     });
     this.#slots.onChange = () => this.#wakeups.claim.notify();
@@ -206,9 +208,16 @@ export class Session {
   async #giveBack(claiming: Promise<void> | undefined): Promise<void> {
     const { signal } = this.#ended;
     const givenBack = Promise.resolve(claiming).then(() => Promise.all(this.#slots.active.values()));
-    const timeUp = this.#host.queue.kv.clock.sleep(giveBackMs, { signal }).catch(() => undefined);
-    await Promise.race([givenBack, timeUp]);
+    const within = (ms: number): Promise<unknown> =>
+      Promise.race([givenBack, this.#host.queue.kv.clock.sleep(ms, { signal }).catch(() => undefined)]);
+    await within(graceMs);
+    this.#stopAll();
+    await within(giveBackMs);
     this.#ended.abort();
     await this.#lease.revoke({ timeoutMs: giveBackMs }).catch(() => undefined);
+  }
+
+  #stopAll(): void {
+    for (const execution of this.#slots.active.keys()) execution.stop(!this.#lease.isAlive);
   }
 }

@@ -4,7 +4,8 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/client/index.js';
 import { controlOf, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
-import { Fatal, once } from '../../../src/kit/index.js';
+import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
+import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
 
 const claims = /"put":"jobs\/run\//;
@@ -116,6 +117,31 @@ describe('a claim', () => {
     await openAndSettle(f, requeue);
     expect(await f.kv.get(`jobs/run/${handle.id}`)).toMatchObject({ modRevision: claim?.modRevision });
   });
+});
+
+test('a saga does not continue from steps that a restore has rolled back', async () => {
+  await using f = await setUp();
+  const [first, second] = [new Gate(), new Gate()];
+  const saga: TaskHandler<string, unknown> = async (_, { step }) => {
+    await step('a', { run: async ({ tx }) => (await first.pass(), tx.increment('a')) });
+    await step('b', { run: async ({ tx }) => (await second.pass(), tx.increment('b')) });
+  };
+  f.open(
+    'worker',
+    deaf(() => first.isReached),
+  ).work(saga, { ttlMs: 60_000 });
+  const handle = await f.jobs.start('x');
+  await reached(f, first);
+  const backup = await backupOf(f.kv);
+  first.open();
+  await reached(f, second);
+  await f.c.restore(backup);
+  await f.c.advance(2_000);
+  second.open();
+  await f.c.advance(2_000);
+  f.jobs.work(saga);
+  await handle.result();
+  expect([await f.text('a'), await f.text('b')]).toEqual(['1', '1']);
 });
 
 describe('a commit whose response is lost', () => {

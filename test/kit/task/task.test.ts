@@ -127,6 +127,17 @@ describe('a task', () => {
     expect([await handle.result(), (await worker.status()).state, f.errors]).toEqual([1, 'closed', []]);
   });
 
+  test('whose handler is about to return still commits when the worker stops', async () => {
+    await using f = await setUp();
+    const gate = new Gate();
+    const worker = f.jobs.work(gate.pass);
+    const handle = await f.jobs.start('x');
+    await f.reach(handle, 'running');
+    gate.open();
+    await worker.close();
+    expect(await handle.status()).toMatchObject({ state: 'succeeded' });
+  });
+
   test('that kills its workers runs alone and becomes a dead letter, and its neighbors succeed', async () => {
     await using f = await setUp({ attempts: 3 });
     const ids = ['a', 'poison', 'b', 'c'];
