@@ -34,61 +34,53 @@ async function checkOutcomes(w: Workload): Promise<Set<string>> {
   return ids;
 }
 
-test.each(seeds)(
-  'tasks take effect once, in order and on time, and leave nothing (seed %i)',
-  async (seed) => {
-    await using w = await Workload.start(seed);
-    await w.run((kv) => async (job, { tx }) => {
-      if (kv.clock.wallMs() < (job.dueMs ?? 0) - 500) throw new Error(`${job.id} ran early`);
-      const total = job.n % 3 === 0 ? Number((await tx.get('total'))?.text() ?? 0) : undefined;
-      await misbehave(w, kv);
-      if (job.isDoomed) throw new Fatal('planned');
-      if (total !== undefined) tx.put('total', String(total + 1));
-      tx.putStamped('done/', JSON.stringify(job));
-    });
-    const done = await checkOutcomes(w);
-    const counted = (await w.started()).filter(({ id, n }) => done.has(id) && n % 3 === 0);
-    expect(Number((await w.kv.get('total'))?.text() ?? 0)).toBe(counted.length);
-  },
-  120_000,
-);
+test.each(seeds)('tasks take effect once, in order and on time (seed %i)', async (seed) => {
+  await using w = await Workload.start(seed);
+  await w.run((kv) => async (job, { tx }) => {
+    if (kv.clock.wallMs() < (job.dueMs ?? 0) - 500) throw new Error(`${job.id} ran early`);
+    const total = job.n % 3 === 0 ? Number((await tx.get('total'))?.text() ?? 0) : undefined;
+    await misbehave(w, kv);
+    if (job.isDoomed) throw new Fatal('planned');
+    if (total !== undefined) tx.put('total', String(total + 1));
+    tx.putStamped('done/', JSON.stringify(job));
+  });
+  const done = await checkOutcomes(w);
+  const counted = (await w.started()).filter(({ id, n }) => done.has(id) && n % 3 === 0);
+  expect(Number((await w.kv.get('total'))?.text() ?? 0)).toBe(counted.length);
+});
 
-test.each(seeds)(
-  'sagas are confirmed or undone completely, once and in order (seed %i)',
-  async (seed) => {
-    await using w = await Workload.start(seed);
-    /** An outside participant: the calls that it has received for each step id. A restore does not affect it. */
-    const rows = new Map<string, { readonly calls: Set<string>; readonly job: string }>();
-    const callTimesMs = new Map<string, number[]>();
-    await w.run((kv) => async (job, { step }) => {
-      for (const name of 'xyz') {
-        const act = async (call: string, { id, tx }: HandlerContext): Promise<void> => {
-          rows.set(id, { job: job.id, calls: new Set([...(rows.get(id)?.calls ?? []), call]) });
-          callTimesMs.set(job.id, [...(callTimesMs.get(job.id) ?? []), w.kv.clock.nowMs()]);
-          await misbehave(w, kv);
-          tx.putStamped(`trail/${job.id}/`, `${call}-${name} `);
-          if (call === 'run' && name === 'z' && job.isDoomed) throw new Fatal('planned');
-          if (call === 'confirm' && name === 'z') tx.putStamped('done/', JSON.stringify(job));
-        };
-        await step(name, {
-          run: (context) => act('run', context),
-          undo: (context) => act('undo', context),
-          confirm: (context) => act('confirm', context),
-        });
-      }
-    });
-    const done = await checkOutcomes(w);
-    const undone = '(run-x (run-y (run-z undo-z )?undo-y )?undo-x )*';
-    for (const { id } of await w.started()) {
-      const last = done.has(id) ? 'run-x run-y run-z confirm-x confirm-y confirm-z ' : '';
-      expect([...(await w.read(`trail/${id}/`)).values()].join('')).toMatch(new RegExp(`^${undone}${last}$`));
+test.each(seeds)('sagas are confirmed or undone completely and once (seed %i)', async (seed) => {
+  await using w = await Workload.start(seed);
+  /** An outside participant: the calls that it has received for each step id. A restore does not affect it. */
+  const rows = new Map<string, { readonly calls: Set<string>; readonly job: string }>();
+  const callTimesMs = new Map<string, number[]>();
+  await w.run((kv) => async (job, { step }) => {
+    for (const name of 'xyz') {
+      const act = async (call: string, { id, tx }: HandlerContext): Promise<void> => {
+        rows.set(id, { job: job.id, calls: new Set([...(rows.get(id)?.calls ?? []), call]) });
+        callTimesMs.set(job.id, [...(callTimesMs.get(job.id) ?? []), w.kv.clock.nowMs()]);
+        await misbehave(w, kv);
+        tx.putStamped(`trail/${job.id}/`, `${call}-${name} `);
+        if (call === 'run' && name === 'z' && job.isDoomed) throw new Fatal('planned');
+        if (call === 'confirm' && name === 'z') tx.putStamped('done/', JSON.stringify(job));
+      };
+      await step(name, {
+        run: (context) => act('run', context),
+        undo: (context) => act('undo', context),
+        confirm: (context) => act('confirm', context),
+      });
     }
-    // A saga that ran around a restore may be forgotten, or decided again and otherwise.
-    const isNearRestore = (timeMs: number): boolean =>
-      w.restoresMs.some((restoreMs) => timeMs > restoreMs - 6_000 && timeMs < restoreMs + 2_000);
-    const checked = [...rows].filter(([, { job }]) => callTimesMs.get(job)?.some(isNearRestore) !== true);
-    expect(checked.filter(([, { calls }]) => calls.has('undo') === calls.has('confirm'))).toEqual([]);
-    expect(checked.filter(([, { calls, job }]) => calls.has('confirm') && !done.has(job))).toEqual([]);
-  },
-  120_000,
-);
+  });
+  const done = await checkOutcomes(w);
+  const undone = '(run-x (run-y (run-z undo-z )?undo-y )?undo-x )*';
+  for (const { id } of await w.started()) {
+    const last = done.has(id) ? 'run-x run-y run-z confirm-x confirm-y confirm-z ' : '';
+    expect([...(await w.read(`trail/${id}/`)).values()].join('')).toMatch(new RegExp(`^${undone}${last}$`));
+  }
+  // A saga that ran around a restore may be forgotten, or decided again and otherwise.
+  const isNearRestore = (timeMs: number): boolean =>
+    w.restoresMs.some((restoreMs) => timeMs > restoreMs - 6_000 && timeMs < restoreMs + 2_000);
+  const checked = [...rows].filter(([, { job }]) => callTimesMs.get(job)?.some(isNearRestore) !== true);
+  expect(checked.filter(([, { calls }]) => calls.has('undo') === calls.has('confirm'))).toEqual([]);
+  expect(checked.filter(([, { calls, job }]) => calls.has('confirm') && !done.has(job))).toEqual([]);
+});
