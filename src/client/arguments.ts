@@ -9,6 +9,7 @@ import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
+import { copiedValue, valueBytesMaxOf } from './copied-value.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
 import type { UpdateFunction } from './api.js';
 import type { RegisterFunction } from './leases/types.js';
@@ -197,8 +198,9 @@ export function boundOf(value: unknown, name: string): ByteString {
  */
 export function valueOf(value: unknown, name = 'value'): Uint8Array {
   const bytes = bytesOf(value, name);
-  const { valueBytesMax } = storeLimits;
-  if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
+  if (bytes.length <= storeLimits.valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
+  const valueBytesMax = valueBytesMaxOf(value);
+  if (bytes.length <= valueBytesMax) return copiedValue(bytes);
   const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it across several keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }

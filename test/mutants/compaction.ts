@@ -39,9 +39,9 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'new GarbageCollector(store, () => this.durableCompactedRevision);',
+        find: 'new GarbageCollector(store, () => this.durablePrunedRevision);',
         replace:
-          'new GarbageCollector(store, () => Math.max(this.compactedRevision, this.durableCompactedRevision));',
+          'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durablePrunedRevision));',
       },
     ],
   },

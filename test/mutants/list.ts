@@ -5,6 +5,7 @@ import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
+import { etcdStateMutants } from './etcd-state.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { intermediateMutants } from './intermediates.js';
@@ -55,6 +56,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...scrubMutants,
   ...recoveryMutants,
+  ...etcdStateMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];

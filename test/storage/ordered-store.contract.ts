@@ -97,6 +97,20 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(found).toEqual(['\x00', 'a', 'a\x00', 'a\xff', 'b', '\x7f', '\x80', '\xc3\xa9']);
     });
 
+    it('returns exact keys for a keys-only range, ASCII or not', async () => {
+      const keys = ['a', 'a\x00', 'b', 'c\xc3\xa9', 'c\xff', 'd'];
+      await write(
+        store,
+        keys.map((key) => put(key, 'value')),
+      );
+      const keysOf = async (start: string, end: string, limit = 10): Promise<string[]> =>
+        (await range(store, { start, end, limit, reverse: false, keysOnly: true })).map(({ key }) => key);
+      expect(await keysOf('a', 'c')).toEqual(keys.slice(0, 3));
+      expect(await keysOf('a', 'c', 2)).toEqual(keys.slice(0, 2));
+      expect(await keysOf('a', 'e')).toEqual(keys);
+      expect(await keysOf('c\xfe', 'e')).toEqual(keys.slice(4));
+    });
+
     it('includes the start, excludes the end, and applies the limit in scan direction', async () => {
       await write(
         store,

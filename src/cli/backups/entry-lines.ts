@@ -3,6 +3,7 @@
 
 import { Buffer } from 'node:buffer';
 import { keyOf, valueOf } from '../../client/arguments.js';
+import { copiedValue } from '../../client/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 
 export interface EntryLine {
@@ -55,7 +56,7 @@ export function parseEntryLine(line: string): EntryLine {
   }
   return {
     key: bytesOf(fields, 'key', (bytes) => keyOf(bytes)),
-    value: bytesOf(fields, 'value', (bytes) => valueOf(bytes)),
+    value: bytesOf(fields, 'value', (bytes) => valueOf(copiedValue(bytes))),
     modRevision: modRevision?.value as number | undefined,
   };
 }

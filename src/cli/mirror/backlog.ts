@@ -2,6 +2,7 @@
 // merged into one step that holds the last value of each key, so the mirror keeps up even when writes are
 // slow. A step never contains only part of a revision.
 
+import { copiedValue } from '../../client/copied-value.js';
 import type { WatchBatch, WriteStep } from '../../client/index.js';
 import { isMirrored } from './copy.js';
 
@@ -84,7 +85,7 @@ export class Backlog {
       // Leased keys are not mirrored, so a put with a lease becomes a delete.
       const isPut = entry !== undefined && isMirrored(entry);
       if (!isPut && !isMirrored({ keyText, leaseId: 0 })) continue;
-      const step = isPut ? { put: key, value: entry.value } : { delete: key };
+      const step = isPut ? { put: key, value: copiedValue(entry.value) } : { delete: key };
       last.writes.push({ name: Buffer.from(key).toString('latin1'), step });
       const bytes = overheadBytes + key.length + (isPut ? entry.value.length : 0);
       last.bytes += bytes;

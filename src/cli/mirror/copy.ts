@@ -2,6 +2,7 @@
 // target, and deletes for keys that only the target has. Source and target are read together in key order, so
 // memory is bounded and the copy can resume after any key.
 
+import { copiedValue } from '../../client/copied-value.js';
 import type { Entry, WriteStep } from '../../client/index.js';
 import { recordKey } from './record.js';
 
@@ -13,7 +14,7 @@ export interface CopyStep {
 
 /** A step ends when it reaches one of these limits. Its last value may take it above `bytesMax`. */
 const writesMax = 500;
-const bytesMax = 524_288;
+const bytesMax = 393_216;
 /** Progress is saved after this many keys, even if there is nothing to write. */
 const keysMax = 10_000;
 
@@ -30,7 +31,7 @@ export async function* copySteps(
     if (wanted === undefined) {
       writes.push({ delete: key });
     } else if (found === undefined || Buffer.compare(wanted.value, found.value) !== 0) {
-      writes.push({ put: key, value: wanted.value });
+      writes.push({ put: key, value: copiedValue(wanted.value) });
       bytes += wanted.value.length;
     }
     bytes += key.length;

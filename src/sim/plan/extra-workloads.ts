@@ -1,5 +1,5 @@
-// Adds watchers to a fifth of the plans and, independently, lease-based locks to a fifth. Both are added to a
-// finished plan from separate random streams, so other plans are unaffected.
+// Adds watchers to a fifth of the plans and, independently, lease-based locks and the options of the etcd API to
+// a fifth each. All are added to a finished plan from separate random streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
@@ -51,6 +51,17 @@ function withLargeValues(
     leftBytes -= largeValueBytes;
     return { ...operation, valueBytes: largeValueBytes };
   });
+}
+
+const etcdOptionsShare = 0.2;
+
+/** Makes the first client of some plans, which is the one that compacts, use the options of the etcd API. */
+export function withEtcdOptions(random: Prng, plan: Plan): Plan {
+  const [first, ...others] = plan.clients;
+  // A mixed-version run relies on `delete` being the operation that needs the newer level.
+  const isMixed = plan.machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
+  if (!random.chance(etcdOptionsShare) || first === undefined || isMixed) return plan;
+  return { ...plan, clients: [{ ...first, usesEtcdOptions: true }, ...others] };
 }
 
 const leasedShare = 0.2;

@@ -94,6 +94,7 @@ const clientFields: FieldChecks<ClientPlan> = {
   ),
   user: optional(textUpTo(limits.nameBytes)),
   compactsEveryMs: optional(positive),
+  usesEtcdOptions: optional(boolean),
 };
 
 const watcherFields: FieldChecks<WatcherPlan> = {

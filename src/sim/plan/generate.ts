@@ -4,7 +4,7 @@
 import { Prng } from '../../base/prng.js';
 import { forceLeaderBeforeHealing, planCore } from './healed-quorum.js';
 import { planFaults } from './families.js';
-import { withLeaseholders, withWatchers } from './extra-workloads.js';
+import { withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
 import { wallStartMs } from '../world/epoch.js';
 import type { Knobs, MachinePlan, Plan } from './plan.js';
 import { withReadLevels } from './read-levels.js';
@@ -59,7 +59,8 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const read = withReadLevels(new Prng(seed ^ 0xdededede), leased, options.shape !== undefined);
   const named = withUsers(new Prng(seed ^ 0xadadadad), read);
   const certified = withCertificates(new Prng(seed ^ 0xcececece), named);
-  return withEarlyElections(new Prng(seed ^ 0xe0225132), certified);
+  const varied = withEtcdOptions(new Prng(seed ^ 0x23792379), certified);
+  return withEarlyElections(new Prng(seed ^ 0xe0225132), varied);
 }
 
 /** Whether the options leave the plan unconstrained, so that any feature may be added. */

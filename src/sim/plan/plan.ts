@@ -101,6 +101,8 @@ export interface ClientPlan {
    * The interval at which it compacts history to just below the latest revision it has seen; never if absent.
    */
   readonly compactsEveryMs?: number;
+  /** It writes and compacts with the options of the etcd API wherever they do not change the result. */
+  readonly usesEtcdOptions?: boolean;
 }
 
 /** A watch that a client's machine opens at `atMs`. */

@@ -10,6 +10,7 @@ import type { History, OperationCall, OperationRecord, OperationResult } from '.
 import type { HistoryStep } from '../history/steps.js';
 import type { Scheduler } from '../world/scheduler.js';
 import type { VirtualProcess } from '../world/machine/process.js';
+import { usingEtcdOptions } from './etcd-options.js';
 import { ReadThenWrite } from './read-then-write.js';
 import { requestOf, resultOf, type Submitter } from './requests.js';
 
@@ -39,7 +40,8 @@ export class ClientWorkload {
   private readFrom: ReadFrom;
 
   constructor(context: WorkloadContext, plan: ClientPlan, operations: readonly PlannedOperation[]) {
-    this.context = context;
+    this.context =
+      plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
     this.plan = plan;
     this.readFrom = plan.readFrom ?? 'leaderOrQuicker';
     this.planned = operations.length;

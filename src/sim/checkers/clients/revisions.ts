@@ -33,7 +33,8 @@ import type { Violations } from '../violations.js';
  * follow from earlier writes.
  */
 export function checkRevisionSequence(timeline: Timeline, violations: Violations): void {
-  let previous = 0;
+  // `beginRevisions` leaves revision 1 empty.
+  let previous = timeline.facts[0]?.revision === 2 ? 1 : 0;
   for (const fact of timeline.facts) {
     if (fact.revision !== previous && fact.revision !== previous + 1) {
       violations.add(

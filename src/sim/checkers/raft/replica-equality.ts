@@ -100,7 +100,8 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
   const record = records.find(({ key }) => key === appliedKey);
   const applied = record === undefined ? undefined : decodeApplied(record.value);
   const compacted = applied?.compactedRevision ?? 0;
-  let lastRevision = compacted;
+  // `beginRevisions` leaves revision 1 empty.
+  let lastRevision = applied?.revision === 1 ? 1 : compacted;
   let heads = 0;
   for (const { key, value } of records) {
     byKey.set(key, value);

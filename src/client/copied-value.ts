@@ -1,0 +1,19 @@
+// Lets `kvorum import` and `kvorum mirror` write values that an etcd client stored, which may exceed the limit
+// of the native API. It is not part of the public API.
+
+import { kvLimits } from '../kv/commands.js';
+
+const copied = new WeakSet<object>();
+
+/** Allows a put of these bytes up to `kvLimits.largeValueBytesMax`. They must not change afterwards. */
+export function copiedValue(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > kvLimits.valueBytesMax) copied.add(bytes);
+  return bytes;
+}
+
+/** The size limit of a value that a caller passed. */
+export function valueBytesMaxOf(value: unknown): number {
+  return typeof value === 'object' && value !== null && copied.has(value)
+    ? kvLimits.largeValueBytesMax
+    : kvLimits.valueBytesMax;
+}

@@ -1,0 +1,33 @@
+// Rewrites a workload's requests to use the options that the etcd API adds to the state machine. Each rewritten
+// request has the result of the original, so the checkers apply unchanged.
+
+import type { EngineRequest } from '../../client/engine/requests.js';
+import type { ClientOperation } from '../../kv/commands.js';
+import type { Submitter } from './requests.js';
+
+/** Wraps an engine. The first request is preceded by `beginRevisions`, as the first etcd call is. */
+export function usingEtcdOptions(engine: Submitter): Submitter {
+  let hasBegun = false;
+  return {
+    submit: (request, timeoutMs, done) => {
+      if (!hasBegun)
+        engine.submit({ kind: 'write', operation: { kind: 'beginRevisions' } }, timeoutMs, () => undefined);
+      hasBegun = true;
+      engine.submit(rewritten(request), timeoutMs, done);
+    },
+  };
+}
+
+function rewritten(request: EngineRequest): EngineRequest {
+  return request.kind === 'write' ? { ...request, operation: equivalentOf(request.operation) } : request;
+}
+
+function equivalentOf(operation: ClientOperation): ClientOperation {
+  if (operation.kind === 'compact') return { ...operation, keepsChanges: true };
+  if (operation.kind === 'delete' && operation.condition === undefined) {
+    return { kind: 'deleteRange', start: operation.key, end: `${operation.key}\x00`, bulk: true };
+  }
+  // If the condition holds, the key exists. No key of a workload has a lease.
+  const needsKey = operation.kind === 'put' && (operation.condition?.revision ?? 0) > 0;
+  return needsKey ? { ...operation, keepLease: true } : operation;
+}

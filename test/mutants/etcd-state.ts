@@ -1,0 +1,113 @@
+// Mutants of the state machine's support for the etcd API.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const level = (name: string): KillingTest => ({ file: 'test/kv/etcd-level.test.ts', name });
+
+export const etcdStateMutants: readonly Mutant[] = [
+  {
+    id: 'ES1',
+    name: 'the options of the etcd API are applied at an older format level',
+    test: level('needs format level 9'),
+    edits: [{ file: 'kv/format-level.ts', find: 'etcdOption: etcdLevel,', replace: 'etcdOption: 7,' }],
+  },
+  {
+    id: 'ES2',
+    name: 'a follower appends an option of the etcd API in an entry of an older level',
+    test: level('needs format level 9'),
+    edits: [
+      {
+        file: 'wire/commands/entry-check.ts',
+        find: 'if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'ES3',
+    name: 'automatic compaction changes its rule before all members know the new one',
+    test: level('automatic compaction keeps the changes of its revision from format level 9 on'),
+    edits: [
+      {
+        file: 'kv/operations/cluster/compact.ts',
+        find: 'software.commandLevels.etcdOption <= context.formatLevel',
+        replace: 'software.commandLevels.compact <= context.formatLevel',
+      },
+    ],
+  },
+  {
+    id: 'ES4',
+    name: 'the kept changes of a compaction are removed after a restart',
+    test: level(
+      'a watch can start at a revision whose changes were kept, also after a restart and a snapshot',
+    ),
+    edits: [
+      {
+        file: 'kv/state-machine.ts',
+        find: 'this.visiblePrunedRevision = prunedRevisionOf(applied);',
+        replace:
+          'this.visiblePrunedRevision = Math.max(prunedRevisionOf(applied), applied.compactedRevision);',
+      },
+    ],
+  },
+  {
+    id: 'ES5',
+    name: 'garbage collection removes the kept changes of a compaction',
+    test: level(
+      'a watch can start at a revision whose changes were kept, also after a restart and a snapshot',
+    ),
+    edits: [
+      {
+        file: 'kv/state-machine.ts',
+        find: 'this.frozenPrunedRevision = this.visiblePrunedRevision; return',
+        replace: 'this.frozenPrunedRevision = this.visibleCompactedRevision; return',
+      },
+    ],
+  },
+  {
+    id: 'ES6',
+    name: 'a restored store has an unexplained gap after an empty first revision',
+    test: level('an empty first revision and 2 writes survive a restart, a snapshot and a restore'),
+    edits: [
+      { file: 'kv/backup/reader.ts', find: '=== undefined ? 1 : 0;', replace: '=== undefined ? 0 : 0;' },
+    ],
+  },
+  {
+    id: 'ES7',
+    name: 'a restart forgets that the store has large values',
+    test: level('a backup has version 2 only if its store has had a large value'),
+    edits: [
+      {
+        file: 'kv/state-machine.ts',
+        find: 'this.change.hasLargeValues = applied.hasLargeValues === true;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'ES8',
+    name: 'each bulk delete of a transaction gets the whole limit',
+    test: level('the bulk deletes of a transaction share one limit, and delete nothing above it'),
+    edits: [
+      { file: 'kv/operations/transactions/plan.ts', find: 'this.bulkBytes += load.foundBytes;', replace: '' },
+    ],
+  },
+  {
+    id: 'ES9',
+    name: 'a failed readable step does not reject its transaction',
+    test: level(
+      'a retry of a transaction that was rejected for its readable step gets the same result after a restart',
+    ),
+    edits: [
+      { file: 'kv/operations/transactions/plan.ts', find: 'this.rejected ??= this.unreadable;', replace: '' },
+    ],
+  },
+  {
+    id: 'ES10',
+    name: 'a count takes the stored keys of a newer revision for those of its own',
+    test: level('a count over several slices is exact while keys change and are flushed'),
+    edits: [
+      { file: 'kv/reading/count.ts', find: 'if (!isRecent || isEmpty(span)', replace: 'if (isEmpty(span)' },
+    ],
+  },
+];
