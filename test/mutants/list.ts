@@ -6,6 +6,7 @@ import { compactionMutants } from './compaction.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
+import { eventLogMutants } from './event-logs.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { intermediateMutants } from './intermediates.js';
@@ -42,6 +43,7 @@ export const mutants: readonly Mutant[] = [
   ...watchMutants,
   ...leaseMutants,
   ...lockMutants,
+  ...eventLogMutants,
   ...principalMutants,
   ...slotMutants,
   ...snapshotMutants,

@@ -1,0 +1,289 @@
+// Mutants of the kit's logs, migrations and services: one for each compare or rule that their guarantees rest on.
+
+import type { Mutant } from './mutant.js';
+
+const logs = 'test/kit/log.test.ts';
+const follow = 'test/kit/follow.test.ts';
+const on = 'test/kit/on.test.ts';
+const migrations = 'test/kit/migrate.test.ts';
+const services = 'test/kit/service.test.ts';
+const scope = 'test/client/transact-scope.test.ts';
+
+export const eventLogMutants: readonly Mutant[] = [
+  {
+    id: 'KL1',
+    name: 'an append does not require its first version to be free',
+    test: { file: logs, name: 'refuses a version that is behind the stream' },
+    edits: [{ file: 'kit/log/writes.ts', find: '[{ key: nextKey, exists: false }]', replace: '[]' }],
+  },
+  {
+    id: 'KL2',
+    name: 'an append does not require the expected version to exist',
+    test: { file: logs, name: 'refuses a version that is ahead of the stream' },
+    edits: [
+      {
+        file: 'kit/log/writes.ts',
+        find: 'if (lastKey !== undefined) compare.push({ key: lastKey, exists: true });',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'KL3',
+    name: 'an append in a transaction overwrites an existing version',
+    test: { file: logs, name: 'refuses a version that is behind the stream' },
+    edits: [
+      {
+        file: 'kit/log/writes.ts',
+        find: 'next !== undefined || last === undefined ||',
+        replace: '(void next, last === undefined) ||',
+      },
+    ],
+  },
+  {
+    id: 'KL4',
+    name: 'an append in a transaction leaves a gap',
+    test: { file: logs, name: 'refuses a version that is ahead of the stream' },
+    edits: [
+      {
+        file: 'kit/log/writes.ts',
+        find: 'next !== undefined || last === undefined ||',
+        replace: '(void last, next !== undefined) ||',
+      },
+    ],
+  },
+  {
+    id: 'KL5',
+    name: 'concurrent appends in one transaction take the same version',
+    test: { file: logs, name: 'of two concurrent appends at one version, one fails' },
+    edits: [{ file: 'kit/log/writes.ts', find: ' || controlOf(tx).hasWritten(nextKey)', replace: '' }],
+  },
+  {
+    id: 'KL6',
+    name: 'a repeated append reports a conflict with its own first copy',
+    test: { file: logs, name: 'finds its own events after a lost response, and only its own' },
+    edits: [{ file: 'kit/log/writes.ts', find: 'isRepeat && (await', replace: '!isRepeat && (await' }],
+  },
+  {
+    id: 'KL7',
+    name: 'a repeated append takes another append for its own',
+    test: { file: logs, name: 'finds its own events after a lost response, and only its own' },
+    edits: [
+      {
+        file: 'kit/log/writes.ts',
+        find: 'const id = sent.ids.at(-1);',
+        replace: "const id = parseEvent(defined(await kv.get(sent.nextKey), 'it')).header.id;",
+      },
+    ],
+  },
+  {
+    id: 'KL8',
+    name: 'erase does not compare the events that it rewrites',
+    test: { file: logs, name: 'does not bring back an event that a restore has removed' },
+    edits: [
+      {
+        file: 'kit/log/streams.ts',
+        find: 'compare: entries.map(({ key, modRevision }) => ({ key, modRevision })),',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'KL9',
+    name: 'two processes create a log with different keepMs',
+    test: {
+      file: logs,
+      name: 'with another keepMs is refused, also when two processes create the log at once',
+    },
+    edits: [
+      { file: 'kit/log/store.ts', find: 'compare: [{ key: keys.about, exists: false }],', replace: '' },
+    ],
+  },
+  {
+    id: 'KL10',
+    name: 'a log opens although its newest event is ahead of the store',
+    test: { file: logs, name: 'is refused while an event or a cursor is ahead of the store' },
+    edits: [
+      {
+        file: 'kit/log/store.ts',
+        find: 'last === undefined ? floor : stampOf(last.keyText)',
+        replace: 'floor',
+      },
+    ],
+  },
+  {
+    id: 'KL11',
+    name: 'a follower runs although its cursor is ahead of the store',
+    test: { file: logs, name: 'is refused while an event or a cursor is ahead of the store' },
+    edits: [
+      { file: 'kit/log/event-reader.ts', find: 'checkNotAhead(what, position, revision);', replace: '' },
+    ],
+  },
+  {
+    id: 'KL12',
+    name: 'a cursor moves without being compared',
+    test: { file: follow, name: 'that has lost its lock cannot commit' },
+    edits: [{ file: 'kit/log/cursors.ts', find: 'compare: [{ key, modRevision }],', replace: '' }],
+  },
+  {
+    id: 'KL13',
+    name: 'a batch ignores what its handlers read',
+    test: { file: follow, name: 'runs a handler again if what it read has changed or was compacted' },
+    edits: [
+      {
+        file: 'client/transactions/attempt.ts',
+        find: 'const compare: Compare[] = [...extra.compare];',
+        replace:
+          'const compare: Compare[] = [...extra.compare];\nif (this.isDetached) this.keysRead.clear();',
+      },
+    ],
+  },
+  {
+    id: 'KL14',
+    name: 'the writes of a failed handler are committed',
+    test: { file: follow, name: 'blocks the follower until it is skipped, if its handler throws' },
+    edits: [{ file: 'kit/log/batch.ts', find: 'rollBack();\nthis.#failure =', replace: 'this.#failure =' }],
+  },
+  {
+    id: 'KL15',
+    name: 'an expectation is evaluated without the writes of earlier handlers',
+    test: { file: follow, name: 'blocks the follower until it is skipped, if its handler expects in vain' },
+    edits: [
+      {
+        file: 'kit/log/batch.ts',
+        find: 'expectations > 0 && !isFirstHandler',
+        replace: 'expectations < 0 && !isFirstHandler',
+      },
+    ],
+  },
+  {
+    id: 'KL16',
+    name: "a batch commits although a handler's write came too late",
+    test: {
+      file: follow,
+      name: 'blocks the follower until it is skipped, if its handler does not await a write',
+    },
+    edits: [{ file: 'kit/log/batch.ts', find: '([, scope]) => scope.isUsedLate', replace: '() => false' }],
+  },
+  {
+    id: 'KL17',
+    name: 'software without a handler passes over a type that other software handles',
+    test: { file: follow, name: 'stands by while it lacks a type, unless it drops the type' },
+    edits: [
+      {
+        file: 'kit/log/plan.ts',
+        find: '!types.includes(type) && !dropped.includes(type)',
+        replace: 'types.includes(type) && dropped.includes(type)',
+      },
+    ],
+  },
+  {
+    id: 'KL18',
+    name: 'trimming ignores the cursors',
+    test: { file: follow, name: 'is trimmed up to the slowest follower, until that is forgotten' },
+    edits: [
+      {
+        file: 'kit/log/retention.ts',
+        find: "if (kind !== 'forgotten' && position < bound) bound = position;",
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'KL19',
+    name: 'a trim does not compare the key that a new follower rewrites',
+    test: { file: follow, name: 'is not trimmed past a follower that started meanwhile' },
+    edits: [
+      {
+        file: 'kit/log/retention.ts',
+        find: 'compare: [{ key: keys.about, modRevision: entry.modRevision }],',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'KL20',
+    name: 'a cursor below the floor goes on silently',
+    test: { file: follow, name: 'reports COMPACTED to a cursor below the floor instead of skipping' },
+    edits: [
+      {
+        file: 'kit/log/event-reader.ts',
+        find: 'if (position >= floor) return position;',
+        replace: 'if (position !== floor) return position;',
+      },
+    ],
+  },
+  {
+    id: 'KL21',
+    name: 'an event with a repeated id replaces the task of the first',
+    test: { file: on, name: 'the largest event is handled, and so are events with the same id' },
+    edits: [{ file: 'kit/log/subscription.ts', find: 'taken.has(header.id) ?', replace: "taken.has('') ?" }],
+  },
+  {
+    id: 'KL22',
+    name: 'a migration commits without the guard of its lock',
+    test: {
+      file: migrations,
+      name: 'a migration does not commit after a restore has undone the migration before it',
+    },
+    edits: [
+      { file: 'kit/migrate/run.ts', find: '{ guard, signal, timeoutMs:', replace: '{ signal, timeoutMs:' },
+    ],
+  },
+  {
+    id: 'KL23',
+    name: 'a migration has neither the guard nor the compare of its record',
+    test: { file: migrations, name: 'a migration does not commit after another process has taken over' },
+    edits: [
+      { file: 'kit/migrate/run.ts', find: '{ guard, signal, timeoutMs:', replace: '{ signal, timeoutMs:' },
+      { file: 'kit/migrate/run.ts', find: 'own.expect({ key, exists: false });', replace: '' },
+    ],
+  },
+  {
+    id: 'KL24',
+    name: 'a page of a migration does not compare its entries',
+    test: {
+      file: migrations,
+      name: 'each does not overwrite a concurrent write, and shrinks pages that are too large',
+    },
+    edits: [
+      {
+        file: 'kit/migrate/run.ts',
+        find: 'await tx.range({ ...rest, limit })',
+        replace: 'await this.#kv.range({ ...rest, limit }).all()',
+      },
+    ],
+  },
+  {
+    id: 'KL25',
+    name: 'a resumed migration repeats its finished ranges',
+    test: {
+      file: migrations,
+      name: 'each resumes after the last committed page, even if up caught its error',
+    },
+    edits: [
+      { file: 'kit/migrate/run.ts', find: 'if (progress.calls > call.index) return true;', replace: '' },
+    ],
+  },
+  {
+    id: 'KL26',
+    name: 'a resync drops instances before they can register again',
+    test: {
+      file: services,
+      name: 'after a restore, live instances stay listed and dead ones go after their TTL',
+    },
+    edits: [
+      {
+        file: 'kit/service/discovery.ts',
+        find: 'this.#removeLater(key, ttlMs);',
+        replace: 'this.#removeLater(key, 0 * ttlMs);',
+      },
+    ],
+  },
+  {
+    id: 'KL27',
+    name: "a stamped put's result does not count earlier deletes",
+    test: { file: scope, name: 'putStamped reports the keys that it created, whatever steps precede it' },
+    edits: [{ file: 'kv/reading/transactions.ts', find: '1 : (result?.count ?? 0)', replace: '1 : 0' }],
+  },
+];
