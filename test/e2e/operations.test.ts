@@ -89,7 +89,7 @@ describe('an export', () => {
     const absent = await kvorum(['import', '--if-absent', 'c.ndjson'], { cwd });
     expect([absent.code, absent.stdout]).toEqual([
       0,
-      expect.stringContaining('wrote 1 key, 1 had') as string,
+      expect.stringContaining('wrote 1 key, 1 already had') as string,
     ]);
     expect([await read('c/b'), await read('c/c')]).toEqual(['by somebody else', '2']);
   });
@@ -123,7 +123,7 @@ test('the commands of docs/operations/backup.md work as documented', async () =>
   }
   expect(readdirSync(cwd)).toEqual(['monday.backup', 'users.ndjson']);
   const lines = blocksOf(page, 'json')[0] ?? '';
-  expect((await kvorum(['import', '-'], { input: lines })).stdout).toContain('wrote 1 key, 1 had');
+  expect((await kvorum(['import', '-'], { input: lines })).stdout).toContain('wrote 1 key, 1 already had');
 
   await shared.cluster.stopAll();
   // Substitutes the test's data directories for those on the page.
