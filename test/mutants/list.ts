@@ -9,6 +9,7 @@ import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
+import { gatewayMutants } from './gateway.js';
 import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
@@ -45,6 +46,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...eventLogMutants,
   ...principalMutants,
+  ...gatewayMutants,
   ...slotMutants,
   ...snapshotMutants,
   ...levelSnapshotMutants,
