@@ -33,13 +33,19 @@ interface DirectoryRule {
 
 const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
+const accessFormat = ['model', 'validation', 'encoding'].map((name) => `src/kv/access/${name}.ts`);
 
 /** The import table of the architecture page (ARCHITECTURE.md). */
 const importTable: Readonly<Record<string, DirectoryRule>> = {
   base: { code: [], modules: ['node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
-  wire: { code: ['base'], types: ['raft', 'kv'], files: [storeLimits, formatLevels], modules: ['msgpackr'] },
+  wire: {
+    code: ['base'],
+    types: ['raft', 'kv'],
+    files: [storeLimits, formatLevels, ...accessFormat],
+    modules: ['msgpackr'],
+  },
   storage: {
     code: ['base'],
     types: ['raft', 'kv'],
@@ -63,9 +69,10 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   client: {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
-    files: [storeLimits, formatLevels],
+    files: [storeLimits, formatLevels, ...accessFormat],
     modules: ['node:async_hooks', 'node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
+  kit: { code: ['base', 'client'], modules: ['node:crypto'] },
   gateway: {
     code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'client'],
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
@@ -79,7 +86,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:*'],
   },
   cli: {
-    code: ['certificates', 'backup', 'server', 'client', 'gateway', 'sim', 'chaos'],
+    code: ['certificates', 'backup', 'server', 'client', 'gateway', 'kit', 'sim', 'chaos'],
     files: ['src/base/assert.ts', 'src/base/json.ts', 'src/base/text.ts'],
     modules: ['node:*', 'commander', 'yaml'],
   },

@@ -8,6 +8,7 @@ import type { SavedPart } from '../kv/backup/types.js';
 import { kvLimits } from '../kv/commands.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import type { RevisionTime } from '../kv/tables/revision-times.js';
+import { decodeAccessItems } from './access-body.js';
 import {
   checkVersions,
   decodeRevisionTimes,
@@ -31,7 +32,8 @@ type CheckedPart =
 /** The frame kinds that may follow each kind. */
 const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
-  header: ['versions', 'moments', 'end'],
+  header: ['access', 'versions', 'moments', 'end'],
+  access: ['access', 'versions', 'moments', 'end'],
   versions: ['versions', 'moments', 'end'],
   moments: ['moments', 'end'],
   end: [],
@@ -44,6 +46,8 @@ export class BackupDecoder {
   private valueBytesMax: number = kvLimits.valueBytesMax;
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private totals: BackupTotals = noTotals;
+  /** The access items that the header announced and that have not arrived yet. */
+  private accessItemsLeft = 0;
 
   /** Bytes of the file parsed so far. */
   get bytesRead(): number {
@@ -102,8 +106,15 @@ export class BackupDecoder {
         const header = decodeHeader(body);
         if (typeof header === 'string') return header;
         this.revision = header.revision;
+        this.accessItemsLeft = header.accessItems ?? 0;
         if (header.hasLargeValues === true) this.valueBytesMax = kvLimits.largeValueBytesMax;
         return { kind, header };
+      }
+      case 'access': {
+        const items = decodeAccessItems(body);
+        if (typeof items === 'string') return items;
+        this.accessItemsLeft -= items.length;
+        return { kind, items };
       }
       case 'versions': {
         const before = { position: this.position, totals: this.totals };
@@ -121,6 +132,7 @@ export class BackupDecoder {
       case 'end': {
         const totals = decodeTotals(body);
         if (typeof totals === 'string') return totals;
+        if (this.accessItemsLeft !== 0) return 'its access items do not match their count in the header';
         const isComplete = JSON.stringify(totals) === JSON.stringify(this.totals);
         return isComplete ? { kind, totals } : 'its contents do not match the totals in the end frame';
       }

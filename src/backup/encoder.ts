@@ -3,6 +3,7 @@
 
 import { asBuffer } from '../base/bytes.js';
 import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
+import { encodeAccessItems } from './access-body.js';
 import {
   addVersions,
   encodeRevisionTimes,
@@ -27,6 +28,7 @@ export class BackupEncoder {
 
   /** Encodes a part as frames of about 256 KiB. A larger version gets a frame of its own. */
   part(part: SavedPart): Uint8Array[] {
+    if (part.kind === 'access') return [this.frames.write('access', encodeAccessItems(part.items))];
     if (part.kind === 'moments') {
       this.totals = { ...this.totals, moments: this.totals.moments + part.moments.length };
       return [this.frames.write('moments', encodeRevisionTimes(part.moments))];

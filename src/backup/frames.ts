@@ -8,7 +8,7 @@
 //                        the first frame is seeded with the CRC-32 of the 12 bytes before it
 //          4  4  length  of the body in bytes
 //          8  4  number  0, 1, 2 …
-//         12  1  kind    header, versions, moments or end
+//         12  1  kind    header, versions, moments, end or access
 //         13  1  packing 0: uncompressed; 1: raw deflate (RFC 1951)
 //         14  2  zero
 //         16     body
@@ -30,7 +30,7 @@ export const bodyBytesTarget = 262_144;
  */
 export const bodyBytesMax = 2 * 1_048_576;
 
-export const frameKinds = { header: 1, versions: 2, moments: 3, end: 4 } as const;
+export const frameKinds = { header: 1, versions: 2, moments: 3, end: 4, access: 5 } as const;
 export type FrameKind = keyof typeof frameKinds;
 const kindNames = Object.keys(frameKinds) as FrameKind[];
 

@@ -52,13 +52,15 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   supersededBytes: isCount,
   keepsRevisions: (value) => value === undefined || typeof value === 'boolean',
   hasLargeValues: (value) => value === undefined || typeof value === 'boolean',
+  accessItems: (value) => value === undefined || isCount(value),
+  isAccessEnabled: (value) => value === undefined || typeof value === 'boolean',
 };
 
 const names = Object.keys(fields) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup, so that older releases read it where they can. */
 export function backupVersionOf(header: BackupHeader): number {
-  return header.hasLargeValues === true ? 2 : 1;
+  return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
 }
 
 /** Always writes the properties in the order of `fields`. */

@@ -177,6 +177,8 @@ export interface Network {
    * unauthenticated.
    */
   identityOf(link: LinkId): Identity | undefined;
+  /** The unverified bearer token that a client link was opened with. The network may forget it afterwards. */
+  takeToken?(link: LinkId): string | undefined;
   /**
    * Backpressure: stops reading from the link until `resume`. `waitingBytes` is how much of its input the
    * node has queued. Messages already received may still be delivered.

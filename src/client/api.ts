@@ -38,11 +38,13 @@ import type {
   ReadOptions,
   TransactOptions,
   TryLockOptions,
+  UndoOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
 } from './options.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
+import type { Access } from './access/types.js';
 import type { Members } from './members/types.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
@@ -314,7 +316,8 @@ export interface History {
   diff(from: Revision, to?: Revision, options?: DiffOptions): Promise<readonly Difference[]>;
 
   /**
-   * Restores the keys that a revision changed to their earlier values, atomically and exactly once.
+   * Restores the keys that a revision changed to their earlier values, atomically and exactly once. A
+   * `prefix`, or `start` and `end`, limits it to those keys; with access control it needs read on that range.
    *
    * Fails with CONFLICT, changing nothing, if one of the keys has been written since (`details` lists them);
    * with COMPACTED if the earlier values have been compacted; and as `txn` does.
@@ -325,7 +328,7 @@ export interface History {
    * await kv.undo(revision);
    * ```
    */
-  undo(revision: Revision, options?: WriteOptions): Promise<UndoResult>;
+  undo(revision: Revision, options?: UndoOptions): Promise<UndoResult>;
 
   /**
    * Returns the store's revision at a given time, or 0 if nothing had been written yet. It is accurate to a
@@ -669,6 +672,9 @@ export interface Collections {
 export interface Cluster {
   /** Lists and changes the cluster's members. */
   readonly members: Members;
+
+  /** Manages access control: users, roles and tokens. */
+  readonly access: Access;
 
   /**
    * Queries all members in parallel for their status. Unreachable members are listed too. Fails only with

@@ -13,6 +13,8 @@ import type {
 } from '../kv/commands.js';
 import type { CountResponse, TransactionResponse, WriteResponse } from '../wire/clients/responses.js';
 import { checkRaisedRevision } from '../wire/commands/operations.js';
+import { AccessClient } from './access/access.js';
+import type { Access } from './access/types.js';
 import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
@@ -70,6 +72,7 @@ import type {
   ReadOptions,
   TransactOptions,
   TryLockOptions,
+  UndoOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
@@ -103,6 +106,7 @@ import { OpenWatch } from './watch/watch.js';
 /** The class of the client that `connect` returns. Prefer the `Kvorum` interface in your own signatures. */
 export class KvorumClient implements Kvorum {
   readonly members: MembersClient;
+  readonly access: Access;
   readonly clock: ClientClock;
   readonly #engine: ClientEngine;
   readonly #release: (done: () => void) => void;
@@ -133,6 +137,7 @@ export class KvorumClient implements Kvorum {
       write: (operation, options) => this.#write(operation, options),
       commit: (operation, options) => this.#commit(operation, options),
     };
+    this.access = new AccessClient(this.#requester, this.clock);
     this.#updates = new Updates(engine);
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
@@ -325,9 +330,13 @@ export class KvorumClient implements Kvorum {
     return diff(historyCalls(this.#requester, given), check.rangeOf(given), first, last);
   }
 
-  async undo(revision: Revision, options: WriteOptions = check.noOptions): Promise<UndoResult> {
+  async undo(revision: Revision, options: UndoOptions = check.noOptions): Promise<UndoResult> {
     const given = check.optionsOf(options, 'undo');
-    return undo(historyCalls(this.#requester, given), check.revisionOf(revision, 'revision', 1));
+    return undo(
+      historyCalls(this.#requester, given),
+      check.revisionOf(revision, 'revision', 1),
+      check.rangeOf(given),
+    );
   }
 
   async revisionAt(date: Date | number, options: CallOptions = check.noOptions): Promise<Revision> {

@@ -23,6 +23,7 @@ import { IdleExitEngine } from './idle-exit.js';
 import type { EngineDone, EngineGet } from './engine/requests.js';
 import { platform } from './links/platform.js';
 import { CredentialSource, readCredentials, type TlsCredentials } from './links/tls-credentials.js';
+import { tokenSourceOf } from './links/token-source.js';
 import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
 
@@ -39,7 +40,7 @@ const leaderProbe: EngineGet = {
 /**
  * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
- * Without `endpoints` it reads KVORUM_ENDPOINTS and, unless `tls` is set, also KVORUM_CA, KVORUM_CERT,
+ * Without `endpoints` it reads KVORUM_ENDPOINTS, KVORUM_TOKEN and, unless `tls` is set, also KVORUM_CA, KVORUM_CERT,
  * KVORUM_CERT_KEY and KVORUM_KEY_PASSPHRASE. An empty variable counts as unset.
  *
  * Fails with INVALID_ARGUMENT or ABORTED; with CONFIG for unusable certificates or keys; with DENIED if the
@@ -60,6 +61,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const timeoutMs = check.timeoutOf(given.timeoutMs, defaultCallTimeoutMs);
   const limits = resolveLimits(check.limitsOf(given.limits));
   const endpointsOnly = check.flagOf(given.endpointsOnly, 'endpointsOnly');
+  const token = tokenSourceOf(given.token);
   const lazy = check.flagOf(given.lazy, 'lazy');
   const allowExitOnIdle = check.flagOf(given.allowExitOnIdle, 'allowExitOnIdle');
   const signal = check.signalOf(given.signal);
@@ -72,6 +74,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
     bufferedBytesMax: 2 * limits.connectionBufferBytesMax,
     holdsProcess: !allowExitOnIdle,
     credentials,
+    token,
     onEnded,
   });
   const addresses = { endpoints, endpointsOnly, limits };

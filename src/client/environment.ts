@@ -8,7 +8,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Returns `options` unchanged if they have endpoints. Otherwise an explicit `tls` overrides the TLS
- * variables.
+ * variables, and an explicit `token` overrides KVORUM_TOKEN.
  */
 export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
@@ -24,9 +24,11 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
       'connect has no endpoints: pass the option endpoints, or set KVORUM_ENDPOINTS to host:port,host:port',
     );
   }
+  const token = options.token ?? read('KVORUM_TOKEN');
+  const given = { ...options, endpoints, ...(token === undefined ? {} : { token }) };
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
-  if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return { ...options, endpoints };
+  if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return given;
   const passphrase = read('KVORUM_KEY_PASSPHRASE');
   // `tls` is a function so that the files are read again after a renewal.
-  return { ...options, endpoints, tls: () => ({ ca, cert, key, passphrase }) };
+  return { ...given, tls: () => ({ ca, cert, key, passphrase }) };
 }

@@ -84,12 +84,14 @@ export type {
   TlsOptions,
   TransactOptions,
   TryLockOptions,
+  UndoOptions,
   WatchOptions,
   WatchPosition,
   WatchSelection,
   WriteOptions,
 } from './options.js';
 export type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
+export type * from './access/types.js';
 export type { ClusterMember, Members } from './members/types.js';
 export type { Job, Leader, LeadFunction, Lock, LockedFunction, Queue, Term } from './recipes/types.js';
 export type {

@@ -70,6 +70,12 @@ export interface ConnectOptions {
    * credentials and emits a KvorumWarning. Default: no TLS, or `{}` with `wss://`.
    */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
+  /**
+   * A token from `kv.access.createToken` or `kv.access.login`. It takes precedence over a client certificate.
+   * A function is called for each new connection, so the client continues with a fresh token when one expires.
+   * Without TLS the token travels in clear text. Default: KVORUM_TOKEN if `endpoints` is absent.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** The time limit for reaching the leader, and the default for all calls. 1 to 2^31-1; default 10,000. */
   readonly timeoutMs?: number | undefined;
   /** Cancels connecting. It has no effect once `connect` has resolved. */
@@ -354,6 +360,9 @@ export interface HistoryOptions extends CallOptions {
 /** Options of `diff`. */
 export interface DiffOptions extends CallOptions, RangeSelection {}
 
+/** Options of `undo`. Without a range, it undoes the whole revision. */
+export interface UndoOptions extends WriteOptions, RangeSelection {}
+
 /** A position in history: after a whole revision, or after one change within it. It can be stored as JSON. */
 export interface WatchPosition {
   readonly revision: Revision;
@@ -474,6 +483,7 @@ export const optionNames = {
   connect: namesOf<ConnectOptions>({
     endpoints: true,
     tls: true,
+    token: true,
     timeoutMs: true,
     signal: true,
     lazy: true,
@@ -544,7 +554,7 @@ export const optionNames = {
   take: namesOf<TakeOptions>({ waitMs: true, signal: true }),
   history: namesOf<HistoryOptions>({ limit: true, revision: true, ...ofCall }),
   diff: namesOf<DiffOptions>({ ...ofSelection, ...ofCall }),
-  undo: namesOf<WriteOptions>(ofWrite),
+  undo: namesOf<UndoOptions>({ ...ofSelection, ...ofWrite }),
   watch: namesOf<WatchOptions>({
     ...ofWatched,
     startRevision: true,

@@ -47,6 +47,8 @@ export interface ApplyContext {
   load: Prefetch | undefined;
   /** The sender of the current command; `undefined` if anonymous. */
   principal: PrincipalName | undefined;
+  /** Whether the leader found the sender of the current command to be a root user. */
+  isRoot: boolean;
   /** The session of the current command while that command is partly applied. */
   writingFor: Session | undefined;
   /** The range that the current command waits for. */
@@ -87,6 +89,7 @@ export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyC
     effects,
     load: undefined,
     principal: undefined,
+    isRoot: false,
     writingFor: undefined,
     needed: undefined,
   };

@@ -3,6 +3,7 @@
 
 import { fromByteString, signedWordAt, type ByteString } from '../base/bytes.js';
 import type { ErrorCode } from '../base/errors.js';
+import type { AccessChange, Token } from './access/model.js';
 
 /**
  * The number of a committed write transaction, and so the version of the store. 0 is the state before the
@@ -285,6 +286,14 @@ export interface RevokeLeaseOperation {
   readonly leaseId: LeaseId;
 }
 
+/** Changes users, roles, tokens or the switch of access control: all of the changes in order, or none. */
+export interface ChangeAccessOperation {
+  readonly kind: 'changeAccess';
+  readonly changes: readonly AccessChange[];
+  /** The result is CONFLICT unless the access table has this version. */
+  readonly ifVersion?: number;
+}
+
 /**
  * A fencing guard. The write is applied only if the key exists with this create revision, that is, while the
  * same holder still owns the lock. A client that has lost its lock therefore cannot write.
@@ -310,7 +319,15 @@ export type ClientOperation =
   | BeginRevisionsOperation
   | GrantLeaseOperation
   | KeepLeasesOperation
-  | RevokeLeaseOperation;
+  | RevokeLeaseOperation
+  | ChangeAccessOperation;
+
+/** The leader's record that it authorized a write while access control was on. */
+export interface Authorization {
+  /** The access revision of the table that allowed the write. The write is applied only while it is current. */
+  readonly accessRevision: number;
+  readonly isRoot: boolean;
+}
 
 /** One write of a client. */
 export interface ClientCommand {
@@ -320,6 +337,8 @@ export interface ClientCommand {
   readonly guard?: Guard | undefined;
   /** Set by the leader, never by the client. Absent for an anonymous command. */
   readonly principal?: PrincipalName | undefined;
+  /** Set by the leader while access control is on. */
+  readonly authorization?: Authorization | undefined;
 }
 
 /**
@@ -330,8 +349,9 @@ export function clientCommand(
   operation: ClientOperation,
   guard: Guard | undefined,
   principal: PrincipalName | undefined,
+  authorization?: Authorization,
 ): ClientCommand {
-  return { kind: 'client', session, operation, guard, principal };
+  return { kind: 'client', session, operation, guard, principal, authorization };
 }
 
 /**
@@ -365,8 +385,21 @@ export interface ExpireLeasesCommand {
   readonly kind: 'expireLeases';
 }
 
+/** Proposed by the leader after it has verified a password: adds a login token. */
+export interface LoginCommand {
+  readonly kind: 'login';
+  readonly token: Token;
+  /** The hash that the password matched. The result is DENIED if the user's hash has changed since. */
+  readonly passwordHash: ByteString;
+}
+
 export type Command =
-  ClientCommand | ExpireTablesCommand | RaiseFormatCommand | CompactHistoryCommand | ExpireLeasesCommand;
+  | ClientCommand
+  | LoginCommand
+  | ExpireTablesCommand
+  | RaiseFormatCommand
+  | CompactHistoryCommand
+  | ExpireLeasesCommand;
 
 /** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;
@@ -396,8 +429,8 @@ export type CachedCode =
     >;
 
 /**
- * The reasons why a command is rejected without being executed. They depend only on its session and the
- * format level. They are not cached, so a retry may get a different result.
+ * The reasons why a command is rejected without being executed. They depend only on its session, the
+ * format level and its authorization. They are not cached, so a retry may get a different result.
  */
 export type RejectionCode = Extract<
   ErrorCode,
@@ -407,6 +440,8 @@ export type RejectionCode = Extract<
   | 'UNSUPPORTED'
   /** The session belongs to another principal. */
   | 'DENIED'
+  /** Access control is on, and the command was not authorized at the current access revision. */
+  | 'UNAVAILABLE'
 >;
 
 /**

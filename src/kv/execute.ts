@@ -35,6 +35,7 @@ const codeNumbers: Readonly<Record<CommandResult['code'], number>> = {
   LEASE_LIMIT: 9,
   GUARD_FAILED: 10,
   DENIED: 11,
+  UNAVAILABLE: 12,
   COMPACTED: 20,
   FUTURE_REVISION: 21,
 };
@@ -75,12 +76,14 @@ export class Executor {
     const { session: header, operation } = command;
     const rule = operationRules[operation.kind];
     context.principal = this.isEnabled(context, 'principal') ? command.principal : undefined;
+    context.isRoot = command.authorization?.isRoot === true;
     if (context.writingFor !== undefined) return this.write(context, command, rule, context.writingFor);
     // A command with a malformed session header is never executed and touches no session.
     const isValid = isValidHeader(header);
     let verdict: Verdict = isValid
       ? sessions.check(header, context.clusterTimeMs, rule.endsSession, context.principal)
       : 'STALE';
+    if (verdict === 'execute' && scope.tables.access.state.isEnabled) verdict = this.checkAccess(command);
     let isHeld = true;
     if (verdict === 'execute') {
       if (!this.isEnabled(context, newestFeatureOf(command, scope.software.commandLevels)))
@@ -146,6 +149,18 @@ export class Executor {
   private epochOf(context: ApplyContext): Epoch | undefined {
     if (!this.isEnabled(context, 'sessionSlot')) return undefined;
     return { epochIndex: context.index, epochPosition: context.results.length };
+  }
+
+  /**
+   * The leader has authorized the command, and that holds unless a right has been taken away since. A command
+   * without a stamp was admitted before `enable`. The rejection is not cached, so the leader can authorize the
+   * command again.
+   */
+  private checkAccess({ authorization, principal, session }: ClientCommand): Verdict {
+    const { access, sessions } = this.scope.tables;
+    if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
+    if (!sessions.wouldOpen(session)) return 'execute';
+    return sessions.countOf(principal) < access.shareOf(principal, 'sessions') ? 'execute' : 'SESSION_LIMIT';
   }
 
   /** Whether the lock that guards the command still has the same holder. */

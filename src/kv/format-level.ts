@@ -45,6 +45,9 @@ export const formatLevels = { min: 1, max: 9 } as const;
  */
 export const memberChangesLevel = 5;
 
+/** Access control can be set up from this level on. */
+export const accessLevel = 8;
+
 /** The etcd API is served from this level on. */
 export const etcdLevel = 9;
 
@@ -66,6 +69,8 @@ export const commandLevels: CommandLevels = {
   deadlinePages: 6,
   distinctKeys: 7,
   raiseRevision: 7,
+  changeAccess: accessLevel,
+  login: accessLevel,
   beginRevisions: etcdLevel,
   etcdOption: etcdLevel,
   expireTables: 1,

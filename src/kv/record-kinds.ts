@@ -6,6 +6,7 @@ import { configurationRecord, type AppliedConfiguration } from './tables/configu
 import { leaseRecord, type LeaseRecord } from './tables/leases.js';
 import { revisionTimeRecord, type RevisionTime } from './tables/revision-times.js';
 import { sessionRecord, type Session } from './tables/sessions.js';
+import { accessRecord, type AccessItem } from './records/access-record.js';
 import { isOfKind, type RecordKind } from './records/record-kind.js';
 import {
   appliedKey,
@@ -45,6 +46,7 @@ interface Contents {
   moment: RevisionTime;
   lease: LeaseRecord;
   configuration: AppliedConfiguration;
+  access: AccessItem;
   applied: AppliedRecord;
   superseded: SupersededRecord;
   removal: GcProgress;
@@ -78,6 +80,7 @@ export const recordKinds = {
   moment: revisionTimeRecord,
   lease: leaseRecord,
   configuration: configurationRecord,
+  access: accessRecord,
   applied: {
     keys: appliedKey,
     inSnapshot: 'end',

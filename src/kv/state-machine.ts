@@ -5,6 +5,8 @@
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
+import type { AccessView } from './access/model.js';
+import type { Permissions } from './access/permissions.js';
 import { WriteTxn } from './write-txn.js';
 import type {
   Command,
@@ -192,6 +194,11 @@ export class StateMachine {
   /** The last applied membership, or `undefined` if it has not changed since bootstrap. */
   get configuration(): AppliedConfiguration | undefined {
     return this.tables.configuration.current;
+  }
+
+  /** The access table. It may include commands of a partly applied entry, which are committed. */
+  get access(): AccessView & { readonly permissions: Permissions } {
+    return this.tables.access;
   }
 
   /** The hash of all entries and effects through `appliedIndex`, as 16 hexadecimal digits. */

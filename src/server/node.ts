@@ -16,6 +16,7 @@ import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
+import { AccessService } from './access/service.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
 import type { Caller, Principal } from './api/caller.js';
@@ -36,10 +37,10 @@ import { Peers } from './peers/peers.js';
 import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
-import { Services } from './services.js';
+import { Services, type ServicesOptions } from './services.js';
 import { snapshotStatsOf, type SnapshotStats } from './snapshots/stats.js';
 
-export interface NodeOptions {
+export interface NodeOptions extends ServicesOptions {
   readonly env: ServerEnv;
   /** Event counters for metrics, which the surrounding server may share. */
   readonly events?: EventCounts;
@@ -52,10 +53,6 @@ export interface NodeOptions {
   readonly stores: Stores;
   /** Stream topics in addition to the built-in ones. */
   readonly topics?: StreamTopics;
-  /** The cluster name written to backups. */
-  readonly clusterName?: string | undefined;
-  /** The cluster name that peer certificates must carry; `undefined` without TLS. */
-  readonly certifiedCluster?: string | undefined;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly trouble?: () => string;
   /** The formats that this build supports. */
@@ -92,6 +89,8 @@ export class ServerNode {
   readonly handler: NetworkHandler;
   /** Event counters for metrics. */
   readonly events: EventCounts;
+  /** Authenticates tokens and authorizes what is no request, for protocols outside the node. */
+  readonly access: AccessService;
   private readonly options: NodeOptions;
   private readonly env: ServerEnv;
   private readonly peers: Peers;
@@ -135,6 +134,10 @@ export class ServerNode {
       sliceMs: config.sliceMs,
       wake,
     });
+    this.access = new AccessService(
+      () => (this.phase === 'stopped' ? undefined : this.services?.access),
+      contain,
+    );
     this.clients = this.createClients(network, wake);
     this.inProcessLinks = new InProcessLinks(env.timers, contain, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
@@ -160,7 +163,7 @@ export class ServerNode {
       trouble: options.trouble ?? ((): string => ''),
       clients: this.allClients(),
       peers: this.peers,
-      createServices: (replica) => (this.services = new Services(replica, options.clusterName)),
+      createServices: (replica) => (this.services = new Services(replica, options)),
       expectMember: (node) => this.services?.members.expect(node),
       fail: (error) => this.fail(error),
       wake,
@@ -440,6 +443,7 @@ export class ServerNode {
       timers,
       limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
       hello: () => this.serverHello(),
+      tokens: this.access,
       request: (caller, frame) => dispatcher.request(caller, frame),
       forward: (caller, frame) => this.relay.forward(caller, frame),
       clusterTime: (caller, done) => this.relay.clusterTime(caller, done),

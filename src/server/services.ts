@@ -1,11 +1,16 @@
-// The services that run on one replica: requests, watches, backups and membership. The node constructs a new
+// The services that run on one replica: access control, requests, watches, backups and membership. The node constructs a new
 // set for each replica. This file only wires them up and routes the replica's notifications.
 
 import type { NodeId } from '../base/env.js';
+import { accessLevel } from '../kv/format-level.js';
 import type { CommandResult } from '../kv/commands.js';
 import type { ConfirmedRead } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
 import type { NodeHealth } from '../wire/clients/status.js';
+import type { AccessObserver } from './access/authorizer.js';
+import { AccessGate, type AccessGateOptions } from './access/gate.js';
+import { Logins } from './access/logins.js';
+import { threadPoolHasher, type PasswordHasher } from './access/password-hashers.js';
 import { Backups } from './backup/backups.js';
 import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
@@ -19,7 +24,19 @@ import { WatchHub } from './watch/hub.js';
 /** The limit on bytes buffered for all watchers. */
 const watchesWaitingBytesMax = 64 * 1_048_576;
 
+export interface ServicesOptions {
+  /** The cluster name written to backups. */
+  readonly clusterName?: string | undefined;
+  /** The cluster name that certificates carry; `undefined` without TLS. */
+  readonly certifiedCluster?: string | undefined;
+  /** Receives the decisions of access control. */
+  readonly observeAccess?: AccessObserver | undefined;
+  /** Default: scrypt on the thread pool. */
+  readonly hashPassword?: PasswordHasher | undefined;
+}
+
 export class Services implements ReplicaServices {
+  readonly access: AccessGate;
   readonly api: RequestService;
   readonly requests: Requests;
   readonly ownEntries: Proposals;
@@ -27,13 +44,20 @@ export class Services implements ReplicaServices {
   readonly backups: Backups;
   readonly members: MemberChanges;
   private readonly replica: ReplicaHandle;
+  private readonly logins: Logins;
 
-  /** `clusterName` goes into the header of backups. */
-  constructor(replica: ReplicaHandle, clusterName: string | undefined) {
+  constructor(replica: ReplicaHandle, options: ServicesOptions) {
+    const { clusterName, hashPassword = threadPoolHasher } = options;
     this.replica = replica;
+    this.access = createGate(replica, options, (caller, frame, write) =>
+      this.requests.receive(caller, frame, write),
+    );
+    this.logins = new Logins(replica, this.access, hashPassword);
     this.members = new MemberChanges(replica.context);
     this.api = new RequestService(replica, {
       members: (caller, frame) => this.members.request(caller, frame),
+      login: (caller, frame) => this.logins.request(caller, frame),
+      access: this.access,
       health: () => this.health,
     });
     this.requests = this.api.requests;
@@ -53,9 +77,11 @@ export class Services implements ReplicaServices {
 
   entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
     this.api.entryApplied(index, term, results);
+    this.logins.applied(index, term, results);
   }
 
   stateAdvanced(index: LogIndex): void {
+    this.access.stateAdvanced();
     this.api.reads.reached(index);
     this.watches.applied();
   }
@@ -87,6 +113,7 @@ export class Services implements ReplicaServices {
   leadershipEnded(): void {
     this.api.leadershipEnded();
     this.members.leadershipEnded();
+    this.logins.leadershipEnded();
   }
 
   dropWrites(): void {
@@ -95,13 +122,36 @@ export class Services implements ReplicaServices {
 
   tick(): void {
     this.members.check();
+    this.access.tick();
   }
 
   halt(): void {
+    this.access.halt();
+    this.logins.halt();
     this.api.reads.halt();
     this.watches.halt();
     this.backups.halt();
   }
+}
+
+function createGate(
+  { context, readBarrier }: ReplicaHandle,
+  { certifiedCluster, observeAccess }: ServicesOptions,
+  serve: AccessGateOptions['serve'],
+): AccessGate {
+  const { env, config, stateMachine, raft } = context;
+  return new AccessGate({
+    table: stateMachine.access,
+    clock: env.clock,
+    timers: env.timers,
+    readBarrier,
+    electionTimeoutMs: config.raft.electionTimeoutMsMax,
+    // Without TLS there are no certificates to match, and all nodes must still agree on the name.
+    cluster: certifiedCluster ?? 'kvorum',
+    observe: observeAccess,
+    mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
+    serve,
+  });
 }
 
 function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): WatchHub {

@@ -21,6 +21,8 @@ export interface Connection {
   readonly socket: Socket;
   /** The verified remote identity; `undefined` without authentication. */
   readonly identity: Identity | undefined;
+  /** The bearer token of the upgrade request, not verified yet. */
+  readonly token?: string | undefined;
 }
 
 export interface LinkOptions extends Connection {
@@ -45,6 +47,8 @@ export class Link {
   readonly socket: Socket;
   readonly inboundKind: SlotKind | undefined;
   readonly identity: Identity | undefined;
+  /** Cleared once the node has taken it. */
+  token: string | undefined;
   private readonly bufferedBytesMax: number;
   private readonly events: LinkEvents;
   /** Once true, nothing is sent and no event is passed on. Never becomes false again. */
@@ -67,6 +71,7 @@ export class Link {
     this.socket = options.socket;
     this.inboundKind = options.inboundKind;
     this.identity = options.identity;
+    this.token = options.token;
     this.bufferedBytesMax = options.bufferedBytesMax;
     this.events = options.events;
     this.messageEndBytes = options.socket.bytesRead;

@@ -217,7 +217,12 @@ export class Listener {
     }
     this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {
       const socket = duplex as Socket;
-      this.options.onAccepted(kind, { webSocket, socket, identity: verified?.identity });
+      this.options.onAccepted(kind, {
+        webSocket,
+        socket,
+        identity: verified?.identity,
+        token: bearerTokenOf(request),
+      });
     });
   }
 
@@ -225,6 +230,11 @@ export class Listener {
     socket.once('close', () => this.admission.leave(socket));
     this.admission.arrive(socket, originOf(socket.remoteAddress))?.destroy();
   }
+}
+
+/** Another scheme, such as the basic authentication of a proxy, is not meant for the node. */
+function bearerTokenOf({ headers }: IncomingMessage): string | undefined {
+  return /^bearer\b(.*)$/i.exec(headers.authorization ?? '')?.[1]?.trim();
 }
 
 function kindOf(path: string): SlotKind | undefined {

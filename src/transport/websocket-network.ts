@@ -196,6 +196,13 @@ export class WebSocketNetwork implements Network {
     return this.links.get(link)?.identity;
   }
 
+  takeToken(id: LinkId): string | undefined {
+    const link = this.links.get(id);
+    const token = link?.token;
+    if (link !== undefined) link.token = undefined;
+    return token;
+  }
+
   /**
    * Replaces the TLS policy, and closes the inbound connections that it rejects. If the credentials changed,
    * outbound links are replaced one at a time. Requires a network with TLS.

@@ -71,8 +71,11 @@ export const wireLimits = {
 export const entryHeaderBytes = 21;
 /** The header of each command in an entry: its length and the length of its principal tag. */
 export const commandHeaderBytes = 5;
-/** The largest principal tag: a kind byte and a principal name. */
+/** The largest principal tag without an authorization: a kind byte and a principal name. */
 export const principalTagBytesMax: number = 1 + kvLimits.principalBytesMax;
+
+/** The bytes that an authorization adds to a principal tag: its flags and the access revision. */
+export const authorizationBytes = 9;
 
 /** The limits of one entry. A batch is closed before the next command would exceed one. */
 export const entryLimits = {
@@ -81,6 +84,7 @@ export const entryLimits = {
   /** The total size of its commands and their principal tags. A single command may exceed it. */
   bytesMax: 256 * 1_024,
   /** The largest payload: one command of maximum size with its principal tag. */
-  payloadBytesMax: entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + commandBytesMax,
+  payloadBytesMax:
+    entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + authorizationBytes + commandBytesMax,
   formationBytesMax: 64 * 1_024,
 } as const;

@@ -27,6 +27,7 @@ type Kind =
   | 'addresses'
   | 'limits'
   | 'tls'
+  | 'token'
   | 'function'
   | 'integer'
   | 'date'
@@ -136,7 +137,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     ],
     options: { ...ofSelection, ...ofCall },
   },
-  undo: { given: [[1, 'count']], options: ofWrite },
+  undo: { given: [[1, 'count']], options: { ...ofWrite, ...ofSelection } },
   watch: {
     given: [],
     options: {
@@ -218,6 +219,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
 const connectOptions: { readonly [Option in keyof Required<ConnectOptions>]: Kind } = {
   endpoints: 'addresses',
   tls: 'tls',
+  token: 'token',
   timeoutMs: 'duration',
   signal: 'signal',
   lazy: 'flag',

@@ -346,7 +346,7 @@ export class ClusterNode implements FakeNode {
       this.streams(link, frame);
     } else if (frame.kind === 'raiseFormat') {
       this.answer(link, { kind: 'formatRaised', requestId: frame.requestId, formatLevel: frame.level });
-    } else if (frame.kind === 'members' || frame.kind === 'changeMember' || frame.kind === 'join') {
+    } else if (!('consistency' in frame)) {
       throw new Error(`this cluster knows no ${frame.kind}`);
     } else if (cluster.leader === undefined && frame.consistency.kind === 'linearizable') {
       this.answer(link, errorFrame(frame.requestId, 'NOT_LEADER', 'none'));

@@ -95,6 +95,7 @@ export class KvModel {
       due.sort(([a, first], [b, second]) => first.deadlineMs - second.deadlineMs || a - b);
       return this.endLeases(due.map(([id]) => id));
     }
+    if (command.kind === 'login') throw new Error('the twin has no access table');
     const stamp = command.session;
     if (isBySlot(stamp)) throw new Error('the twin knows sessions by their ids');
     const { sequence } = stamp;
@@ -162,6 +163,7 @@ export class KvModel {
       if (this.revision === 0) this.push(now, []);
       return this.result('OK');
     }
+    if (operation.kind === 'changeAccess') throw new Error('the twin has no access table');
     if (operation.kind === 'raiseRevision')
       throw new Error('the twin keeps one state per revision, without gaps');
     if (operation.kind === 'deleteRange') {

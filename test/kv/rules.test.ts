@@ -107,6 +107,7 @@ describe('records', () => {
       moment: 'R/x',
       lease: 'E/x',
       configuration: 'C/members',
+      access: 'A/s',
       applied: 'M/applied',
       superseded: 'G/x',
       removal: 'M/removal',

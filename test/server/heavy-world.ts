@@ -13,6 +13,7 @@ import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
+import { openAccess, unexpected } from './open-access.js';
 
 export class CountingStore extends FakeStore {
   bytesRead = 0;
@@ -53,6 +54,7 @@ export class HeavyWorld {
     this.machine = openMachine(this.store, cacheBytesMax);
     const wake = (): void => void (this.isWoken = true);
     this.reads = new Reads({
+      access: openAccess,
       stateMachine: this.machine,
       clock: this.time.clock,
       timers: this.time.timers,
@@ -72,6 +74,8 @@ export class HeavyWorld {
     });
     const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
+      access: openAccess,
+      login: unexpected,
       proposals: new Proposals(limits, commandLevels.principal),
       reads: this.reads,
       statuses: this.statuses,

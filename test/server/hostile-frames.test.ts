@@ -74,6 +74,30 @@ const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => C
     return { kind: 'changes', requestId, ...read, ...all, ...place };
   },
   revisionAt: (requestId) => ({ kind: 'revisionAt', requestId, ...read, wallTimeMs: 2 ** 52 }),
+  listAccess: (requestId) => ({
+    kind: 'listAccess',
+    requestId,
+    ...read,
+    section: 'tokens',
+    after: undefined,
+    user: undefined,
+  }),
+  explainAccess: (requestId) => ({
+    kind: 'explainAccess',
+    requestId,
+    ...read,
+    ...all,
+    user: 'ada',
+    right: 'read',
+  }),
+  whoami: (requestId) => ({ kind: 'whoami', requestId, ...read }),
+  login: (requestId) => ({
+    kind: 'login',
+    requestId,
+    timeoutMs: 1_000,
+    user: 'ada',
+    password: new Uint8Array(1_024),
+  }),
   leases: (requestId) => ({ kind: 'leases', requestId, ...read, after: 0, limit: 10_000 }),
   leaseKeys: (requestId) => {
     return { kind: 'leaseKeys', requestId, ...read, leaseId: 1, after: '', limit: 10_000 };

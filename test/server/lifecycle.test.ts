@@ -89,7 +89,7 @@ class Bench {
       trouble: () => '',
       clients,
       peers: peers as unknown as Peers,
-      createServices: (replica) => (this.services = new Services(replica, undefined)),
+      createServices: (replica) => (this.services = new Services(replica, {})),
       expectMember: nothing,
       fail: (error) => this.failures.push(error),
       wake: nothing,

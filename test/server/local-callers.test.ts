@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { ClientCommand } from '../../src/kv/commands.js';
 import type { Caller } from '../../src/server/api/caller.js';
 import { Dispatcher, type RequestFrame } from '../../src/server/api/dispatcher.js';
-import type { StreamCaller, StreamTopic } from '../../src/server/api/streams.js';
+import type { StreamCaller, StreamSource, StreamTopic } from '../../src/server/api/streams.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { World } from '../../src/sim/run/world.js';
 import type { StreamData, StreamEnd } from '../../src/wire/clients/responses.js';
@@ -161,8 +161,11 @@ describe('the dispatcher', () => {
         return { next: () => undefined, close: nothing };
       },
     };
-    const requests = { receive: (caller: Caller) => void seen.push(caller) };
-    const services = { requests, watches: topic, backups: topic };
+    const access = {
+      request: (caller: Caller) => void seen.push(caller),
+      openStream: (opening: { open(): StreamSource }) => opening.open(),
+    };
+    const services = { access, watches: topic, backups: topic };
     const dispatcher = new Dispatcher({ ...options, services: () => services });
     const caller = new Reader();
     dispatcher.request(caller, status(1));

@@ -17,6 +17,7 @@ import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/
 import { entryLimits } from '../../src/wire/limits.js';
 import { bytes, command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
+import { openAccess } from './open-access.js';
 
 const ada = principalOf({ cluster: 'shop', kind: 'user', name: 'ada' });
 const times = { clusterTimeMs: 1, wallTimeMs: 1 };
@@ -89,7 +90,7 @@ describe('a new leader that has not applied all that was committed', () => {
 
 describe('a write that is denied', () => {
   const answerTo = (operation: ClientOperation, result: Partial<CommandResult> = {}): unknown => {
-    const requests = new Requests({} as RequestsOptions);
+    const requests = new Requests({ access: openAccess } as RequestsOptions);
     const write = writeOf(ada, operation);
     requests.respondToWrite(write, { code: 'DENIED', revision: 7, count: 0, ...result } as CommandResult);
     return (write.caller as FakeCaller).answers[0];

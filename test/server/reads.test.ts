@@ -3,6 +3,7 @@ import type { StateMachine } from '../../src/kv/state-machine.js';
 import { Reads } from '../../src/server/api/reads.js';
 import type { CountRequest } from '../../src/wire/clients/requests.js';
 import { FakeCaller } from './websocket-world.js';
+import { openAccess } from './open-access.js';
 
 type Counted = (error: undefined, counted: { revision: number; count: number }) => void;
 
@@ -28,6 +29,7 @@ function world() {
     count: (_query: unknown, done: Counted) => open.push(done),
   } as unknown as StateMachine;
   const reads = new Reads({
+    access: openAccess,
     stateMachine,
     clock: { nowMs: () => now, wallMs: () => 0 },
     timers: {

@@ -16,6 +16,7 @@ import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
 import { ClientsWorld, FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
+import { openAccess, unexpected } from './open-access.js';
 
 const conflict: CommandResult = { code: 'CONFLICT', revision: 3, count: 0 };
 const sessionSlot = { slot: 4, epochIndex: 9, epochPosition: 2 };
@@ -25,6 +26,8 @@ function world(getAt: (key: string) => undefined) {
   const limits = { pendingCommandsMax: 100, pendingCommandBytesMax: 1_000_000 };
   const proposals = new Proposals(limits, commandLevels.principal);
   const requests = new Requests({
+    access: openAccess,
+    login: unexpected,
     proposals,
     reads: { readNow: getAt } as unknown as Reads,
     clock: new VirtualTime().clock,

@@ -14,7 +14,7 @@ import { MemoryStores, VirtualTime } from './snapshot-world.js';
 const { state, parts: saved } = save(leasedBench().store);
 /** A chunk for each version. */
 const parts = saved.flatMap((part): SavedPart[] =>
-  part.kind === 'moments' ? [part] : part.versions.map((one) => ({ kind: 'versions', versions: [one] })),
+  part.kind !== 'versions' ? [part] : part.versions.map((one) => ({ kind: 'versions', versions: [one] })),
 );
 const backup = backupOf(parts, { ...header, ...state });
 

@@ -15,6 +15,7 @@ import type { ServerFrame, ServerHello } from '../../src/wire/clients/responses.
 import { ownVersions } from '../../src/wire/versions.js';
 import { Held, Numbers } from './stream-topics.js';
 import { VirtualTime } from './snapshot-world.js';
+import { unexpected } from './open-access.js';
 
 /** Records its responses. */
 export class FakeCaller implements Caller {
@@ -94,6 +95,7 @@ export class ClientsWorld {
       wake: () => (this.isWoken = true),
     });
     this.clients = new Clients({
+      tokens: { authenticate: unexpected, hold: unexpected },
       network: this.network(),
       report: (event) => this.events.push(event),
       timers: this.time.timers,

@@ -288,6 +288,19 @@ const consistency = fc.oneof(
 const timed = { requestId: uint, timeoutMs };
 const read = { ...timed, consistency, revision: uint, minRevision: uint };
 
+const accessName = fc.constantFrom('a', 'ada', 'u'.repeat(64));
+const optionalName = fc.option(accessName, { nil: undefined });
+const accessNames = fc.array(accessName, { maxLength: 3 });
+const tokenId = fc.constantFrom('0123456789abcdef');
+const grant = {
+  form: fc.constantFrom('key' as const, 'prefix' as const, 'range' as const),
+  start,
+  end,
+  read: fc.boolean(),
+  write: fc.boolean(),
+};
+const few = <T>(item: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(item, { maxLength: 2 });
+
 export const clientFrameOf = {
   hello: fc.record({
     kind: fc.constant('hello' as const),
@@ -341,6 +354,28 @@ export const clientFrameOf = {
     limit: positive,
   }),
   revisionAt: fc.record({ kind: fc.constant('revisionAt' as const), ...read, wallTimeMs: uint }),
+  listAccess: fc.record({
+    kind: fc.constant('listAccess' as const),
+    ...read,
+    section: fc.constantFrom('users' as const, 'roles' as const, 'tokens' as const),
+    after: optionalName,
+    user: optionalName,
+  }),
+  explainAccess: fc.record({
+    kind: fc.constant('explainAccess' as const),
+    ...read,
+    user: optionalName,
+    right: fc.constantFrom('read' as const, 'write' as const, 'backup' as const, 'operate' as const),
+    start,
+    end,
+  }),
+  whoami: fc.record({ kind: fc.constant('whoami' as const), ...read }),
+  login: fc.record({
+    kind: fc.constant('login' as const),
+    ...timed,
+    user: accessName,
+    password: bytes.filter(({ length }) => length >= 1 && length <= 1_024),
+  }),
   leases: fc.record({ kind: fc.constant('leases' as const), ...read, after: uint, limit: positive }),
   leaseKeys: fc.record({
     kind: fc.constant('leaseKeys' as const),
@@ -459,6 +494,63 @@ export const serverFrameOf = {
       { maxLength: 3 },
     ),
     more: fc.boolean(),
+  }),
+  accessPage: fc.record({
+    kind: fc.constant('accessPage' as const),
+    requestId: uint,
+    version: uint,
+    isEnabled: fc.boolean(),
+    users: few(
+      fc.record({
+        name: accessName,
+        roles: accessNames,
+        hasPassword: fc.boolean(),
+        limits: fc.constantFrom({}, { leases: 7 }),
+      }),
+    ),
+    roles: few(
+      fc.record({
+        name: accessName,
+        grants: few(fc.record(grant)),
+        verbs: fc.subarray(['backup' as const, 'operate' as const]),
+      }),
+    ),
+    tokens: few(
+      fc.record({
+        id: tokenId,
+        user: accessName,
+        createdMs: uint,
+        expiresMs: uint,
+        note: ascii,
+        isLogin: fc.boolean(),
+      }),
+    ),
+    more: fc.boolean(),
+  }),
+  accessExplained: fc.record({
+    kind: fc.constant('accessExplained' as const),
+    requestId: uint,
+    isAllowed: fc.boolean(),
+    reason: text,
+    roles: accessNames,
+    grants: few(fc.record({ role: accessName, ...grant })),
+  }),
+  identity: fc.record({
+    kind: fc.constant('identity' as const),
+    requestId: uint,
+    isEnabled: fc.boolean(),
+    principal: ascii,
+    user: optionalName,
+    exists: fc.boolean(),
+    roles: accessNames,
+    tokenId: fc.option(tokenId, { nil: undefined }),
+    expiresMs: uint,
+  }),
+  loggedIn: fc.record({
+    kind: fc.constant('loggedIn' as const),
+    requestId: uint,
+    token: ascii,
+    expiresMs: uint,
   }),
   leases: fc.record({
     kind: fc.constant('leases' as const),

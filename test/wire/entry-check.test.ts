@@ -162,7 +162,8 @@ describe('an entry', () => {
   it.each<[string, Uint8Array, RegExp]>([
     ['before its level', withTag(put, '\x01ada', 3), /a principal tag, which needs format level 4/],
     ['around a command of the leader', withTag(expire, '\x01ada'), /which only client commands may have/],
-    ['of another kind', withTag(put, '\x02ada'), /its principal tag has the unknown kind 2/],
+    ['of another kind', withTag(put, '\x03ada'), /its principal tag has the unknown kind 3/],
+    ['with a truncated authorization', withTag(put, '\x02ada'), /its authorization is truncated/],
     ['of nobody', withTag(put, '\x01'), /its principal tag has an empty name/],
     [
       'that is too long',

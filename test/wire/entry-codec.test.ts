@@ -102,7 +102,9 @@ describe('entry payloads', () => {
     expect(() => encodeEntryPayload(times, 1, [half, half, expire])).toThrow(AssertionError);
     const longest = 'u'.repeat(kvLimits.principalBytesMax);
     const largest = new Uint8Array(commandBytesMax);
-    expect(encodeEntryPayload(times, 4, [largest], [longest]).length).toBe(entryLimits.payloadBytesMax);
+    expect(
+      encodeEntryPayload(times, 8, [largest], [longest], [{ accessRevision: 1, isRoot: true }]).length,
+    ).toBe(entryLimits.payloadBytesMax);
     for (const name of ['', `${longest}u`]) {
       expect(() => encodeEntryPayload(times, 4, [expire], [name])).toThrow(
         /a principal tag of \d+ bytes is outside/,

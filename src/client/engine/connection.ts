@@ -355,7 +355,9 @@ export class Connection implements LinkOwner, RequestCarrier {
         this.handleHello(frame, nowMs);
         return;
       case 'error':
-        this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
+        // A node that rejects the token says so before it closes the connection.
+        if (frame.code === 'DENIED') this.fail(new KvorumError('DENIED', frame.message));
+        else this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
         return;
       case 'leader':
       case 'pong':
@@ -373,6 +375,10 @@ export class Connection implements LinkOwner, RequestCarrier {
       case 'members':
       case 'memberChanged':
       case 'joined':
+      case 'accessPage':
+      case 'accessExplained':
+      case 'identity':
+      case 'loggedIn':
       case 'streamData':
       case 'streamEnd':
         throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
@@ -417,6 +423,10 @@ export class Connection implements LinkOwner, RequestCarrier {
       case 'members':
       case 'memberChanged':
       case 'joined':
+      case 'accessPage':
+      case 'accessExplained':
+      case 'identity':
+      case 'loggedIn':
         this.handleResponse(frame, nowMs);
         return;
       case 'streamData':

@@ -14,16 +14,27 @@ import type {
   TransactionOperation,
 } from '../../kv/commands.js';
 import { commandLevels, formatLevels, newestFeatureOf } from '../../kv/format-level.js';
+import { changeAccessCodec } from '../../wire/commands/access.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
-import type { ChangeMemberRequest, JoinRequest } from '../../wire/clients/requests.js';
+import type {
+  ChangeMemberRequest,
+  ExplainAccessRequest,
+  JoinRequest,
+  ListAccessRequest,
+  LoginRequest,
+} from '../../wire/clients/requests.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type {
+  AccessExplanation,
+  AccessPage,
   ChangesResponse,
   CountResponse,
   FormatRaisedResponse,
   GetResponse,
+  IdentityResponse,
   JoinResponse,
+  LoginResponse,
   LeaseKeysResponse,
   LeasesResponse,
   MemberChangedResponse,
@@ -157,6 +168,19 @@ export interface EngineJoin extends Omit<JoinRequest, 'kind' | 'requestId' | 'ti
   readonly kind: 'join';
 }
 
+/** One page of users, roles or tokens. */
+export interface EngineListAccess
+  extends Read, Pick<ListAccessRequest, 'kind' | 'section' | 'after' | 'user'> {}
+
+export interface EngineExplainAccess
+  extends Read, Pick<ExplainAccessRequest, 'kind' | 'user' | 'right' | 'start' | 'end'> {}
+
+export interface EngineWhoami extends Read {
+  readonly kind: 'whoami';
+}
+
+export type EngineLogin = Pick<LoginRequest, 'kind' | 'user' | 'password'>;
+
 export type EngineRequest =
   | EngineWrite
   | EngineTransaction
@@ -173,7 +197,11 @@ export type EngineRequest =
   | EngineLeaseKeys
   | EngineMembers
   | EngineChangeMember
-  | EngineJoin;
+  | EngineJoin
+  | EngineListAccess
+  | EngineExplainAccess
+  | EngineWhoami
+  | EngineLogin;
 
 export type RequestKind = EngineRequest['kind'];
 
@@ -195,6 +223,10 @@ export interface EngineResponses extends Record<RequestKind, { readonly kind: st
   readonly members: MembersResponse;
   readonly changeMember: MemberChangedResponse;
   readonly join: JoinResponse;
+  readonly listAccess: AccessPage;
+  readonly explainAccess: AccessExplanation;
+  readonly whoami: IdentityResponse;
+  readonly login: LoginResponse;
 }
 
 export type EngineResult = EngineResponses[RequestKind];
@@ -281,6 +313,17 @@ const ofMembers = {
   readsRecent: (): boolean => false,
   level: (): number => formatLevels.min,
   endpoint: (): undefined => undefined,
+} as const;
+
+const ofAccess = {
+  ...reading,
+  bytes: (): number => 0,
+  level: (): number => commandLevels.changeAccess,
+  frame: (
+    { readFrom: _readFrom, ...request }: EngineListAccess | EngineExplainAccess | EngineWhoami,
+    requestId: number,
+    timeoutMs: number,
+  ): RequestFrame => ({ ...request, requestId, timeoutMs }),
 } as const;
 
 const requestRules = {
@@ -437,6 +480,16 @@ const requestRules = {
     answer: 'joined',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
+  listAccess: { ...ofAccess, answer: 'accessPage' },
+  explainAccess: { ...ofAccess, answer: 'accessExplained' },
+  whoami: { ...ofAccess, answer: 'identity' },
+  // A retry may leave an unused token behind, which is never shown and expires.
+  login: {
+    ...ofMembers,
+    answer: 'loggedIn',
+    level: () => commandLevels.login,
+    frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
+  },
 } satisfies { readonly [Kind in RequestKind]: RequestRule<Extract<EngineRequest, { kind: Kind }>> };
 
 export function requestRule(request: EngineRequest): RequestRule<EngineRequest> {
@@ -468,6 +521,7 @@ const operationRules = {
   grantLease: { bytes: () => 0, condition: () => undefined },
   keepLeases: { bytes: ({ leaseIds }) => 8 * leaseIds.length, condition: () => undefined },
   revokeLease: { bytes: () => 0, condition: () => undefined },
+  changeAccess: { bytes: (operation) => changeAccessCodec.size(operation), condition: () => undefined },
 } satisfies {
   readonly [Kind in ClientOperation['kind']]: OperationRule<Extract<ClientOperation, { kind: Kind }>>;
 };

@@ -82,9 +82,9 @@ export async function diff(
   });
 }
 
-/** Restores the keys that a revision changed, provided that none of them has been written since. */
-export async function undo(calls: HistoryCalls, revision: Revision): Promise<UndoResult> {
-  const last = await lastChanges(calls, { start: '', end: undefined }, revision - 1, revision);
+/** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
+export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpan): Promise<UndoResult> {
+  const last = await lastChanges(calls, span, revision - 1, revision);
   const keys = [...last.keys()].sort();
   const before = await recordsAt(calls, keys, revision - 1);
   const success = keys.flatMap((key, at): WriteOperation[] => {

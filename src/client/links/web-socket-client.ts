@@ -13,6 +13,7 @@ import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.
 import { platform } from './platform.js';
 import { TlsDial, tlsFaultOf } from './tls.js';
 import type { CredentialSource } from './tls-credentials.js';
+import type { TokenSource } from './token-source.js';
 
 export interface WebSocketClientOptions {
   /** Bytes in a socket's buffer above which `send` takes no more. */
@@ -21,6 +22,8 @@ export interface WebSocketClientOptions {
   readonly holdsProcess: boolean;
   /** TLS credentials for all nodes; `undefined` disables TLS. */
   readonly credentials?: CredentialSource | undefined;
+  /** Supplies the bearer token of each connection. */
+  readonly token?: TokenSource | undefined;
   /**
    * Called after the handler when a link to `address` ends. `isDistrusted`: the node's certificate was
    * rejected, and the client has no other CA to try.
@@ -60,7 +63,7 @@ export class WebSocketClient implements ClientNetwork {
 
   open(address: string): LinkId {
     const link = ++this.lastLink;
-    const { credentials, holdsProcess } = this.options;
+    const { credentials, holdsProcess, token } = this.options;
     const dial = credentials === undefined ? undefined : new TlsDial(credentials, holdsProcess);
     const masks = new FrameMasks(randomFillSync);
     let socket: WebSocket;
@@ -70,7 +73,7 @@ export class WebSocketClient implements ClientNetwork {
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
         generateMask: masks.generate,
-        ...(holdsProcess ? {} : { finishRequest: endWithUnref }),
+        finishRequest: (request: UpgradeRequest) => endUpgrade(request, holdsProcess, token),
         // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
@@ -165,10 +168,22 @@ export class WebSocketClient implements ClientNetwork {
   }
 }
 
-/** Sends the request for the upgrade, over a socket that does not keep the process alive. */
-function endWithUnref(request: Parameters<NonNullable<WebSocket.ClientOptions['finishRequest']>>[0]): void {
-  request.once('socket', (socket) => socket.unref());
-  request.end();
+type UpgradeRequest = Parameters<NonNullable<WebSocket.ClientOptions['finishRequest']>>[0];
+
+/**
+ * Sends the request for the upgrade. The token is fetched only once the node has accepted the connection, so
+ * dialing a node that is down costs no login. With TLS, the node has also been verified by then.
+ */
+function endUpgrade(request: UpgradeRequest, holdsProcess: boolean, token: TokenSource | undefined): void {
+  if (!holdsProcess) request.once('socket', (socket) => socket.unref());
+  if (token === undefined) return void request.end();
+  const authorize = (): void => {
+    token().then(
+      (text) => request.destroyed || request.setHeader('authorization', `Bearer ${text}`).end(),
+      (error: Error) => request.destroy(error),
+    );
+  };
+  request.once('socket', (socket) => (socket.connecting ? socket.once('connect', authorize) : authorize()));
 }
 
 /**

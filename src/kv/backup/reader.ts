@@ -5,10 +5,11 @@
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
-import { etcdLevel } from '../format-level.js';
+import { accessLevel, etcdLevel } from '../format-level.js';
 import { failureOf } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import {
+  accessPrefix,
   prefixRange,
   historyPage,
   revisionTimePrefix,
@@ -23,6 +24,7 @@ import { hashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
 import { CurrentVersions } from '../snapshot/current-versions.js';
+import { readSavedAccess, type SavedAccess } from './access.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -34,7 +36,7 @@ const currentPageRecords = 256;
 const revisionTimePageRecords = 1_024;
 
 /** The tables that a `BackupStateReader` needs in its view. */
-export const backupTables: readonly ByteString[] = [revisionTimePrefix];
+export const backupTables: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
 
 type PartRead = (error: Error | undefined, part: SavedPart | undefined) => void;
 
@@ -44,7 +46,9 @@ export class BackupStateReader {
   private revision: number | undefined;
   /** Set once the revision is known, if only current versions are wanted. */
   private current: CurrentVersions | undefined;
-  private part: SavedPart['kind'] | 'over' = 'versions';
+  /** The access items that have not been returned yet. */
+  private accessPages: SavedAccess['pages'] = [];
+  private part: 'versions' | 'moments' | 'over' = 'versions';
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private lastRevisionTimeKey: ByteString = '';
 
@@ -71,7 +75,8 @@ export class BackupStateReader {
           this.currentOnly,
         );
       });
-      done(failure, state);
+      if (state === undefined || state.formatLevel < accessLevel) done(failure, state);
+      else this.readAccess(state, done);
     });
   }
 
@@ -82,6 +87,13 @@ export class BackupStateReader {
       revision !== undefined && part !== 'over',
       'the backup reader was used before its header was read, or after it finished',
     );
+    const items = this.accessPages.shift();
+    // The read makes the callback asynchronous.
+    if (items !== undefined) {
+      return view.fetchRange(prefixRange(accessPrefix, '', 1), (error) =>
+        done(error, error ? undefined : { kind: 'access', items }),
+      );
+    }
     const range =
       part === 'versions'
         ? historyPage(this.position, revision)
@@ -110,6 +122,18 @@ export class BackupStateReader {
     const compacted = Math.max(applied.compactedRevision, removal.begun);
     if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdLevel) return compacted;
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
+  }
+
+  private readAccess(
+    state: SavedState,
+    done: (error: Error | undefined, state: SavedState | undefined) => void,
+  ): void {
+    readSavedAccess(this.view, (error, { isEnabled, pages }) => {
+      if (error !== undefined) return done(error, undefined);
+      this.accessPages = pages;
+      const accessItems = pages.flat().length;
+      done(undefined, accessItems === 0 ? state : { ...state, accessItems, isAccessEnabled: isEnabled });
+    });
   }
 
   private readVersions(records: readonly StoreRecord[], done: PartRead): void {

@@ -26,4 +26,8 @@ export interface SavedState {
   readonly keepsRevisions?: boolean;
   /** If true, values may have up to 1.5 MiB instead of 1 MiB. The etcd API writes such values. */
   readonly hasLargeValues?: boolean;
+  /** The number of users and roles, plus one for the switch of access control. Absent if there are none. */
+  readonly accessItems?: number;
+  /** Whether access control is on. Absent without `accessItems`. */
+  readonly isAccessEnabled?: boolean;
 }

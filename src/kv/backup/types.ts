@@ -20,7 +20,16 @@ export interface SavedVersion extends HistoryPosition {
   readonly leaseId: LeaseId;
 }
 
-/** Parts are in ascending order: all versions, then all revision timestamps. */
+/** A user, a role or the switch of access control. */
+export interface SavedAccessItem {
+  /** `r` and the name of a role, `s` for the switch, or `u` and the name of a user. */
+  readonly name: ByteString;
+  /** In the encoding of access/encoding.ts. */
+  readonly bytes: Uint8Array;
+}
+
+/** Parts are in ascending order: all access items, all versions, then all revision timestamps. */
 export type SavedPart =
+  | { readonly kind: 'access'; readonly items: readonly SavedAccessItem[] }
   | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
   | { readonly kind: 'moments'; readonly moments: readonly RevisionTime[] };

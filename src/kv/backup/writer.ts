@@ -32,6 +32,7 @@ import { ContentHash, hashDeletion, hashHex, hashRecord } from '../state-hash.js
 import type { OrderedStore, StoreOperation } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
 import { hashTableRecord } from '../tables/table.js';
+import { restoredAccessRecord } from './access.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -88,6 +89,7 @@ export class RestoreWriter {
   private supersededBytes: number;
   /** The keys of each lease, which are deleted at the end. */
   private readonly leased = new Map<LeaseId, Set<ByteString>>();
+  private lastAccessKey: ByteString = '';
   private isComplete = false;
   private hasTombstones = false;
   private operations: StoreOperation[] = [];
@@ -143,6 +145,12 @@ export class RestoreWriter {
   take(part: SavedPart): void {
     if (part.kind === 'versions') {
       for (const version of part.versions) this.takeVersion(version);
+    } else if (part.kind === 'access') {
+      for (const item of part.items) {
+        const { key, value } = restoredAccessRecord(item, this.lastAccessKey);
+        this.lastAccessKey = key;
+        this.addTableRecord(key, value);
+      }
     } else {
       for (const revisionTime of part.moments) {
         this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.raisedBy });
@@ -311,8 +319,10 @@ export class RestoreWriter {
   }
 
   private addRevisionTime(revisionTime: RevisionTime): void {
-    const key = revisionTimeKey(revisionTime);
-    const value = revisionTimeRecord.encode(revisionTime);
+    this.addTableRecord(revisionTimeKey(revisionTime), revisionTimeRecord.encode(revisionTime));
+  }
+
+  private addTableRecord(key: ByteString, value: Uint8Array): void {
     this.tables.add(...hashTableRecord(key, value));
     this.operations.push({ type: 'put', key, value });
     this.bytes += key.length + value.length;

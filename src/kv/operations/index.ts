@@ -3,6 +3,8 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientOperation, LeaderCommand } from '../commands.js';
+import { changeAccess } from './access/change-access.js';
+import { login } from './access/login.js';
 import { expireTables } from './cluster/expire-tables.js';
 import { beginRevisions } from './cluster/begin-revisions.js';
 import { compact, compactHistory } from './cluster/compact.js';
@@ -34,11 +36,12 @@ const operations = {
   grantLease,
   keepLeases,
   revokeLease,
+  changeAccess,
 } satisfies {
   [K in OperationKind]: OperationRule<Extract<ClientOperation, { kind: K }>>;
 };
 
-const leaderCommands = { expireTables, raiseFormat, compactHistory, expireLeases } satisfies {
+const leaderCommands = { expireTables, raiseFormat, compactHistory, expireLeases, login } satisfies {
   [K in LeaderCommandKind]: LeaderCommandRule<Extract<LeaderCommand, { kind: K }>>;
 };
 

@@ -9,6 +9,7 @@
 //   E/<lease id>         one lease; E/<lease id><key> is a key attached to it (tables/leases.ts)
 //   E/<0xff><page>       the deadlines of renewed leases (tables/deadline-pages.ts)
 //   C/members            the cluster membership (tables/configuration.ts)
+//   A/<item>             a user, role or token, or the switch of access control (access-record.ts)
 //   M/applied            the applied index, revision and hashes; last in every batch
 //   M/removal            the progress of garbage collection in this store
 //   M/staging            replaces M/applied while a snapshot is being received, and records its progress
@@ -157,6 +158,7 @@ export const sessionPrefix = 'S/';
 export const revisionTimePrefix = 'R/';
 export const leasePrefix = 'E/';
 export const configurationPrefix = 'C/';
+export const accessPrefix = 'A/';
 export const supersededPrefix = 'G/';
 /** The exclusive end of the `G/` key range. */
 export const supersededEnd = 'G0';

@@ -3,6 +3,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { isOfKind } from '../records/record-kind.js';
 import { ContentHash } from '../state-hash.js';
+import { accessTable, type AccessTable } from './access.js';
 import { configurationTable, type ConfigurationTable } from './configuration.js';
 import { leaseTable, type LeaseTable } from './leases.js';
 import { revisionTimeTable, type RevisionTimeTable } from './revision-times.js';
@@ -14,6 +15,7 @@ export const tableKinds = {
   moments: revisionTimeTable,
   leases: leaseTable,
   configuration: configurationTable,
+  access: accessTable,
 } satisfies Readonly<Record<string, TableKind>>;
 
 export type TableName = keyof typeof tableKinds;
@@ -37,6 +39,7 @@ export class Tables {
   readonly moments: RevisionTimeTable;
   readonly leases: LeaseTable;
   readonly configuration: ConfigurationTable;
+  readonly access: AccessTable;
   /** All tables, in the order of `kinds`. */
   readonly all: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
@@ -45,17 +48,19 @@ export class Tables {
   private readonly visibleSizes: number[];
 
   constructor(kinds: TableKinds) {
-    const { sessions, moments, leases, configuration } = kinds;
+    const { sessions, moments, leases, configuration, access } = kinds;
     this.sessions = sessions.create();
     this.moments = moments.create();
     this.leases = leases.create();
     this.configuration = configuration.create();
+    this.access = access.create();
     this.kinds = orderedKinds(kinds);
     const known = new Map<TableKind, ReplicatedTable>([
       [sessions, this.sessions],
       [moments, this.moments],
       [leases, this.leases],
       [configuration, this.configuration],
+      [access, this.access],
     ]);
     this.all = this.kinds.map((kind) => known.get(kind) ?? kind.create());
     this.positions = new Map(this.kinds.map((kind, position) => [kind, position]));

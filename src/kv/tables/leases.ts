@@ -21,7 +21,7 @@ import {
   type Deadline,
   type PagedLease,
 } from './deadline-pages.js';
-import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
+import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 export interface Lease {
@@ -76,6 +76,7 @@ export class LeaseTable implements ReplicatedTable {
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly pages = new DeadlinePages(this.hash);
+  private readonly byOwner = new OwnerCounts();
   /** The ids of all leases, in ascending order. */
   private readonly ids: LeaseId[] = [];
   /** Leases changed since the last flush, in order of first change. */
@@ -101,6 +102,10 @@ export class LeaseTable implements ReplicatedTable {
 
   get(id: LeaseId): Lease | undefined {
     return this.leases.get(id);
+  }
+
+  countOf(owner: PrincipalName | undefined): number {
+    return this.byOwner.of(owner);
   }
 
   /** Up to `limit` leases with an id above `id`, ascending. */
@@ -193,6 +198,7 @@ export class LeaseTable implements ReplicatedTable {
   remove(id: LeaseId): void {
     const lease = this.mustGet(id);
     this.leases.delete(id);
+    this.byOwner.add(lease.owner, -1);
     this.pages.remove(lease);
     this.ids.splice(this.indexOf(id), 1);
     this.bytes -= leaseBytes + ownerBytes(lease.owner);
@@ -257,6 +263,7 @@ export class LeaseTable implements ReplicatedTable {
 
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
+    this.byOwner.add(lease.owner, 1);
     this.ids.splice(this.indexOf(lease.id), 0, lease.id);
     this.bytes += leaseBytes + ownerBytes(lease.owner);
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, lease.deadlineMs);

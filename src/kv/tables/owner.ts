@@ -15,6 +15,21 @@ export function mayUse(owner: PrincipalName | undefined, principal: PrincipalNam
   return owner === undefined || owner === principal || owner === sharedOwner;
 }
 
+/** Counts sessions or leases by their owner. */
+export class OwnerCounts {
+  private readonly counts = new Map<PrincipalName | undefined, number>();
+
+  of(owner: PrincipalName | undefined): number {
+    return this.counts.get(owner) ?? 0;
+  }
+
+  add(owner: PrincipalName | undefined, by: 1 | -1): void {
+    const count = this.of(owner) + by;
+    if (count === 0) this.counts.delete(owner);
+    else this.counts.set(owner, count);
+  }
+}
+
 /** The encoded size of an owner, which also counts against a table's limit. */
 export function ownerBytes(owner: PrincipalName | undefined): number {
   return owner === undefined ? 0 : 1 + owner.length;

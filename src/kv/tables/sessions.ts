@@ -35,7 +35,7 @@ import {
 } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
-import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
+import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
 import { isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
@@ -114,6 +114,7 @@ export class SessionTable implements ReplicatedTable {
   /** The estimated size of all sessions and their cached results. */
   private bytes = 0;
   private openCount = 0;
+  private readonly openByOwner = new OwnerCounts();
   /** A lower bound of the earliest session deadline. */
   private deadlineBoundMs = Infinity;
 
@@ -129,6 +130,16 @@ export class SessionTable implements ReplicatedTable {
 
   get flushBytes(): number {
     return this.touchedBytes;
+  }
+
+  /** The owner's open sessions. */
+  countOf(owner: PrincipalName | undefined): number {
+    return this.openByOwner.of(owner);
+  }
+
+  /** Whether executing a command with this header opens a session. */
+  wouldOpen(header: SessionHeader): boolean {
+    return header.sequence === 1 && this.find(header) === undefined;
   }
 
   /** Returns `undefined` if the session does not exist or has no slot. */
@@ -201,7 +212,7 @@ export class SessionTable implements ReplicatedTable {
     session.pathsBytes = 0;
     session.closed = true;
     this.freeSlot(session);
-    this.openCount--;
+    this.countOpen(session, -1);
     session.deadlineMs = session.createdMs + kvLimits.sessionLifeMs;
     if (session.deadlineMs <= nowMs) this.remove(session);
     else this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
@@ -231,7 +242,7 @@ export class SessionTable implements ReplicatedTable {
     }
     for (const session of expired) {
       this.bytes -= bytesOfOutcomes(session);
-      if (!session.closed) this.openCount--;
+      if (!session.closed) this.countOpen(session, -1);
       this.freeSlot(session);
       this.remove(session);
     }
@@ -270,7 +281,7 @@ export class SessionTable implements ReplicatedTable {
     this.noteStored(session, storeKey, record);
     this.add(session);
     this.bytes += bytesOfOutcomes(session);
-    if (session.closed) this.openCount--;
+    if (session.closed) this.countOpen(session, -1);
   }
 
   /**
@@ -331,8 +342,13 @@ export class SessionTable implements ReplicatedTable {
     this.sessions.set(session.id, session);
     if (session.claim !== undefined) this.slots.take(session.claim.slot, session);
     this.bytes += sessionBytes + ownerBytes(session.owner);
-    this.openCount++;
+    this.countOpen(session, 1);
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
+  }
+
+  private countOpen({ owner }: Session, by: 1 | -1): void {
+    this.openCount += by;
+    this.openByOwner.add(owner, by);
   }
 
   private freeSlot(session: Session): void {

@@ -1,12 +1,19 @@
 // The single entry point for requests and new streams, from any protocol or from within the process. Each
-// arrives here with its caller and is routed to the services of the current replica.
+// arrives here with its caller and is routed, through access control, to the services of the current replica.
 
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic } from '../../wire/clients/backups.js';
 import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
 import { watchTopic } from '../../wire/clients/watches.js';
 import { errorResponse, type Caller } from './caller.js';
-import { Streams, type StreamCaller, type StreamsOptions, type StreamTopic } from './streams.js';
+import {
+  Streams,
+  type StreamCaller,
+  type StreamOut,
+  type StreamsOptions,
+  type StreamSource,
+  type StreamTopic,
+} from './streams.js';
 
 /** The frames that a connection handles itself. */
 const connectionKinds = [
@@ -34,13 +41,25 @@ export function isMutation(kind: ClientFrame['kind']): boolean {
 /** Flow control for streams that are open. A stream is opened only by `Dispatcher.openStream`. */
 export type OpenStreams = Omit<Streams, 'open'>;
 
+/** A stream that waits to be authorized. */
+export interface StreamOpening extends Pick<OpenStream, 'kind' | 'topic' | 'argument'> {
+  readonly caller: Caller;
+  readonly out: StreamOut;
+  /** Opens the topic's source. Throws as `StreamTopic.open` does. */
+  open(): StreamSource;
+}
+
 export interface DispatchTargets {
-  readonly requests: { receive(caller: Caller, frame: RequestFrame): void };
+  /** Access control, which passes on what it allows. */
+  readonly access: {
+    request(caller: Caller, frame: RequestFrame): void;
+    openStream(opening: StreamOpening): StreamSource;
+  };
   readonly watches: StreamTopic;
   readonly backups: StreamTopic;
 }
 
-/** The inherited `topics` are the stream topics that are available even while the node has no replica. */
+/** The inherited `topics` are the stream topics that belong to the node rather than to its replica. */
 export interface DispatcherOptions extends StreamsOptions {
   /** The services of the current replica; `undefined` until the node has one. */
   services(): DispatchTargets | undefined;
@@ -54,10 +73,13 @@ export class Dispatcher {
 
   constructor(options: DispatcherOptions) {
     this.options = options;
+    const ofNode = Object.entries(options.topics).map(
+      ([name, topic]) => [name, this.guarded(name, () => topic)] as const,
+    );
     const topics = {
-      ...options.topics,
-      [watchTopic]: this.replicaTopic('watches'),
-      [backupTopic]: this.replicaTopic('backups'),
+      ...Object.fromEntries(ofNode),
+      [watchTopic]: this.guarded(watchTopic, (services) => services.watches),
+      [backupTopic]: this.guarded(backupTopic, (services) => services.backups),
     };
     this.allStreams = new Streams({ ...options, topics });
   }
@@ -71,20 +93,21 @@ export class Dispatcher {
     const services = this.options.services();
     if (services === undefined)
       caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', notRunningMessage));
-    else services.requests.receive(caller, frame);
+    else services.access.request(caller, frame);
   }
 
-  /** Without a replica, a watch or backup ends with `UNAVAILABLE`. Throws as `Streams.open` does. */
+  /** Without a replica, the stream ends with `UNAVAILABLE`. Throws as `Streams.open` does. */
   openStream(caller: StreamCaller, frame: OpenStream): void {
     this.allStreams.open(caller, frame);
   }
 
-  private replicaTopic(name: 'watches' | 'backups'): StreamTopic {
+  private guarded(topic: string, topicOf: (services: DispatchTargets) => StreamTopic): StreamTopic {
     return {
       open: (argument, out, caller) => {
         const services = this.options.services();
         if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
-        return services[name].open(argument, out, caller);
+        const open = (): StreamSource => topicOf(services).open(argument, out, caller);
+        return services.access.openStream({ kind: 'openStream', topic, argument, caller, out, open });
       },
     };
   }

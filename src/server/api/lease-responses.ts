@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
-import { mayUse } from '../../kv/tables/owner.js';
+import { mayUse, sharedOwner } from '../../kv/tables/owner.js';
 import type {
   LeaseSummary,
   LeaseKeysResponse,
@@ -18,6 +18,9 @@ import { anonymous, type Principal } from './caller.js';
 export type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
 type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 
+/** Whether the caller may see the lease. */
+type Visibility = (lease: Lease) => boolean;
+
 /** Leases fetched per batch, before those of other principals are filtered out. */
 const batchSize = 1_000;
 
@@ -26,6 +29,7 @@ export function leasesResponse(
   state: LeaseState,
   frame: LeasesRequest,
   principal: Principal,
+  isVisible: Visibility = (lease) => isAccessibleTo(lease, principal),
 ): LeasesResponse | undefined {
   const { requestId } = frame;
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
@@ -34,7 +38,7 @@ export function leasesResponse(
     const found = state.leasesAfter(after, batchSize);
     if (found === undefined) return undefined;
     for (const lease of found) {
-      if (!isAccessibleTo(lease, principal)) continue;
+      if (!isVisible(lease)) continue;
       if (leases.length === limit) return { kind: 'leases', requestId, leases, more: true };
       leases.push(leaseInfoOf(state, lease));
     }
@@ -52,6 +56,7 @@ export function leaseKeysResponse(
   state: LeaseState,
   frame: LeaseKeysRequest,
   principal: Principal,
+  isVisible: Visibility = (lease) => isAccessibleTo(lease, principal),
 ): LeaseKeysResponse | undefined {
   const { requestId, leaseId, after } = frame;
   const found = state.leasesAfter(leaseId - 1, 1);
@@ -63,8 +68,12 @@ export function leaseKeysResponse(
       `lease ${leaseId} not found (expired, revoked or never granted)`,
     );
   }
-  if (!isAccessibleTo(lease, principal)) {
-    throw new KvorumError('DENIED', `lease ${leaseId} belongs to another client identity`);
+  if (!isVisible(lease)) {
+    const reason =
+      lease.owner === sharedOwner
+        ? 'has keys that this user may not read'
+        : 'belongs to another client identity';
+    throw new KvorumError('DENIED', `lease ${leaseId} ${reason}`);
   }
   const remaining = [...lease.keys].filter((key) => key > after).sort((a, b) => (a < b ? -1 : 1));
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);

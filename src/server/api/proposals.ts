@@ -4,7 +4,13 @@
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
+import {
+  clientCommand,
+  type Authorization,
+  type ClientCommand,
+  type CommandResult,
+  type EntryTimes,
+} from '../../kv/commands.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { principalTagBytes } from '../../wire/commands/principal.js';
 import { entryLimits } from '../../wire/limits.js';
@@ -16,6 +22,8 @@ export interface PendingWrite {
   readonly requestId: number;
   readonly bytes: Uint8Array;
   readonly command: ClientCommand;
+  /** The stamp for the log, if access control allowed the write. */
+  readonly authorization?: Authorization | undefined;
 }
 
 /** The writes of one entry. */
@@ -88,11 +96,15 @@ export class Proposals {
     const close = (): void => {
       if (writes.length === 0) return;
       const times = stamp();
+      const isAuthorized = writes.some(hasAuthorization);
       const payload = encodeEntryPayload(
         times,
         formatLevel,
         writes.map((write) => write.bytes),
-        writes.some(hasPrincipal) ? writes.map((write) => write.command.principal) : undefined,
+        isAuthorized || writes.some(hasPrincipal)
+          ? writes.map((write) => write.command.principal)
+          : undefined,
+        isAuthorized ? writes.map((write) => write.authorization) : undefined,
       );
       batches.push({ payload, times, writes });
       writes = [];
@@ -103,7 +115,7 @@ export class Proposals {
     let takenBytes = 0;
     for (const queued of this.queued) {
       const write = logsPrincipals ? withPrincipal(queued) : queued;
-      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal);
+      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal, write.authorization);
       takenBytes += writeBytes;
       if (taken > 0 && takenBytes > proposalBytesMax) break;
       taken++;
@@ -176,15 +188,20 @@ export class Proposals {
 }
 
 /**
- * Attaches the caller's principal, so that the command equals what other members decode from the log.
- * Anonymous writes are unchanged.
+ * Attaches the caller's principal and the authorization, so that the command equals what other members decode
+ * from the log. A write with neither is unchanged.
  */
 function withPrincipal(write: PendingWrite): PendingWrite {
-  const { caller, requestId, bytes, command } = write;
+  const { caller, requestId, bytes, command, authorization } = write;
   const { session, operation, guard } = command;
-  if (caller.principal === anonymous) return write;
-  const attributed = clientCommand(session, operation, guard, caller.principal.name);
-  return { caller, requestId, bytes, command: attributed };
+  const principal = caller.principal === anonymous ? undefined : caller.principal.name;
+  if (principal === undefined && authorization === undefined) return write;
+  const attributed = clientCommand(session, operation, guard, principal, authorization);
+  return { caller, requestId, bytes, command: attributed, authorization };
+}
+
+function hasAuthorization({ authorization }: PendingWrite): boolean {
+  return authorization !== undefined;
 }
 
 function hasPrincipal({ command }: PendingWrite): boolean {

@@ -25,6 +25,7 @@ import {
   type Caller,
   type Principal,
 } from './caller.js';
+import type { AccessChecks, AccessQuery, AccessQueryResponse } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { heavyReadOf, type DeferredGet } from './deferred-get.js';
 import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
@@ -32,10 +33,17 @@ import { runScan, type ScanResponse, type ScanRequest } from './scans.js';
 import { TransactionResponses } from './transaction-responses.js';
 
 export type ReadFrame =
-  GetRequest | ScanRequest | ReadTransactionRequest | RevisionAtRequest | LeasesRequest | LeaseKeysRequest;
+  | GetRequest
+  | ScanRequest
+  | ReadTransactionRequest
+  | RevisionAtRequest
+  | LeasesRequest
+  | LeaseKeysRequest
+  | AccessQuery;
 
 type ReadResponse =
   | ScanResponse
+  | AccessQueryResponse
   | Extract<ResponseFrame, { kind: 'got' | 'transacted' | 'dated' | 'leases' | 'leaseKeys' | 'error' }>;
 
 interface Read {
@@ -48,6 +56,8 @@ interface Read {
    * Confirmed by the leader lease rather than a quorum. The lease must still hold when the response is sent.
    */
   isByLease: boolean;
+  /** The access revision at which the read was authorized. */
+  readonly accessRevision: number;
 }
 
 /** Reads that share one ReadIndex. */
@@ -65,6 +75,7 @@ interface ConfirmedRound {
 
 export interface ReadsOptions {
   readonly stateMachine: StateMachine;
+  readonly access: AccessChecks;
   readonly clock: Clock;
   readonly timers: NodeTimers;
   readonly pendingReadsMax: number;
@@ -180,7 +191,8 @@ export class Reads {
     const rejectAtMs =
       nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
     const deadlineMs = nowMs + frame.timeoutMs;
-    const read: Read = { caller, frame, deadlineMs, rejectAtMs, isByLease: false };
+    const { accessRevision } = this.options.access;
+    const read: Read = { caller, frame, deadlineMs, rejectAtMs, isByLease: false, accessRevision };
     if (canSkipReadIndex) {
       this.ready.push(read);
       this.schedule();
@@ -376,6 +388,7 @@ export class Reads {
       this.awaitRevision(read);
       return;
     }
+    const { access } = this.options;
     switch (frame.kind) {
       case 'get':
         this.executeGet(read, frame);
@@ -387,10 +400,19 @@ export class Reads {
         this.finish(read, this.revisionAtResponse(frame));
         return;
       case 'leases':
-        this.executeLeases(read, (state, principal) => leasesResponse(state, frame, principal));
+        this.executeOnTable(read, (state, principal) =>
+          leasesResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'lease')),
+        );
         return;
       case 'leaseKeys':
-        this.executeLeases(read, (state, principal) => leaseKeysResponse(state, frame, principal));
+        this.executeOnTable(read, (state, principal) =>
+          leaseKeysResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'keys')),
+        );
+        return;
+      case 'listAccess':
+      case 'explainAccess':
+      case 'whoami':
+        this.executeOnTable(read, (_state, principal) => access.query(frame, principal));
         return;
       case 'range':
       case 'count':
@@ -403,8 +425,8 @@ export class Reads {
     }
   }
 
-  /** Lease queries scan all leases or sort all keys of one, so they are scheduled as heavy reads. */
-  private executeLeases(
+  /** Queries of the lease and access tables may scan or sort a whole table, so they are scheduled as heavy reads. */
+  private executeOnTable(
     read: Read,
     buildResponse: (state: LeaseState, principal: Principal) => ReadResponse | undefined,
   ): void {
@@ -555,6 +577,13 @@ export class Reads {
   }
 
   private finish(read: Read, response: ReadResponse): void {
+    const { access } = this.options;
+    // The newest table decides, even if a right was taken away while the read waited or ran.
+    if (read.accessRevision !== access.accessRevision && !access.allows(read.caller, read.frame)) {
+      this.pending--;
+      access.request(read.caller, read.frame);
+      return;
+    }
     if (read.isByLease) {
       // Check the lease again after reading the state: if it still holds, the result is current however long
       // the read took. Otherwise repeat the read with a quorum round.

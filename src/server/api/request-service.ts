@@ -15,7 +15,7 @@ import { Requests, type RequestsOptions } from './requests.js';
 import { SessionLimiter } from './session-limiter.js';
 import { StatusRequests } from './status-requests.js';
 
-export interface RequestServiceOptions extends Pick<RequestsOptions, 'members'> {
+export interface RequestServiceOptions extends Pick<RequestsOptions, 'members' | 'login' | 'access'> {
   health(): NodeHealth;
 }
 
@@ -27,13 +27,14 @@ export class RequestService {
   private readonly statuses: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
 
-  constructor(replica: ReplicaHandle, { members, health }: RequestServiceOptions) {
+  constructor(replica: ReplicaHandle, { members, login, access, health }: RequestServiceOptions) {
     this.replica = replica;
     const { context } = replica;
     const { env, config, software, stateMachine, status, wake } = context;
     const { clock, timers } = env;
     this.proposals = new Proposals(config.limits, software.commandLevels.principal);
     this.reads = new Reads({
+      access,
       stateMachine,
       clock,
       timers,
@@ -59,6 +60,8 @@ export class RequestService {
       slotOf: (sessionId) => stateMachine.slotOf(sessionId),
       raiseFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
       members,
+      login,
+      access,
       corrupted: context.fail,
       wake,
     });

@@ -30,10 +30,13 @@ import type { ErrorResponse, WriteResponse } from '../../wire/clients/responses.
 import type {
   ChangeMemberRequest,
   JoinRequest,
+  LoginRequest,
   MembersRequest,
   RaiseFormatRequest,
   WriteRequest,
 } from '../../wire/clients/requests.js';
+import type { AccessChecks, AllowedWrite } from './access-checks.js';
+import { accessChangeError } from './access-errors.js';
 import { errorResponse, isStorageFailure, type ResponseFrame, type Caller } from './caller.js';
 import type { RequestFrame } from './dispatcher.js';
 import type { PendingWrite, Proposals } from './proposals.js';
@@ -47,6 +50,7 @@ import type { StatusRequests } from './status-requests.js';
 export interface RequestsOptions {
   readonly proposals: Proposals;
   readonly reads: Reads;
+  readonly access: AccessChecks;
   readonly clock: Clock;
   readonly statuses: StatusRequests;
   readonly sessionLimiter: SessionLimiter;
@@ -58,6 +62,8 @@ export interface RequestsOptions {
   raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
   /** Responds with the member list, or once the membership change is done. */
   members(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
+  /** Responds with a token, or with an error. */
+  login(caller: Caller, frame: LoginRequest): void;
   /** Stops the node because its store is corrupt. */
   corrupted(error: Error): void;
   /** Requests that the queued writes be proposed at the end of this tick. */
@@ -73,6 +79,9 @@ const upgradesPerSecondMax = 4;
 /** How long a conflict response with a large value may wait in the heavy-read queue. */
 const conflictWaitMsMax = 5_000;
 
+/** How long a write that is authorized again may take. Its own timeout is no longer known. */
+const reauthorizeMs = 5_000;
+
 export class Requests {
   private readonly options: RequestsOptions;
   /** Writes refused for lack of capacity, by error code. */
@@ -84,10 +93,14 @@ export class Requests {
     this.options = options;
   }
 
-  receive(caller: Caller, frame: RequestFrame): void {
+  /** `allowed` is given for a write that access control has decoded. */
+  receive(caller: Caller, frame: RequestFrame, allowed?: AllowedWrite): void {
     switch (frame.kind) {
       case 'write':
-        this.receiveWrite(caller, frame);
+        this.receiveWrite(caller, frame, allowed);
+        return;
+      case 'login':
+        this.options.login(caller, frame);
         return;
       case 'status':
         this.options.statuses.submit(caller, frame.requestId);
@@ -109,6 +122,9 @@ export class Requests {
       case 'revisionAt':
       case 'leases':
       case 'leaseKeys':
+      case 'listAccess':
+      case 'explainAccess':
+      case 'whoami':
         this.options.reads.submit(caller, frame);
         return;
       default:
@@ -121,6 +137,17 @@ export class Requests {
    * apply, so a failure to build the response must not throw.
    */
   respondToWrite(write: PendingWrite, result: CommandResult | undefined): void {
+    if (
+      result?.code === 'UNAVAILABLE' &&
+      !write.caller.isGone &&
+      !write.caller.isCancelled(write.requestId)
+    ) {
+      // The access rules changed between this node's check and the write's place in the log.
+      const { caller, requestId, bytes: command } = write;
+      this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeMs, command });
+      return;
+    }
+    if (result !== undefined) this.options.access.writeApplied(write.caller, write.command, result);
     const response = this.responseTo(write, result);
     if (response !== undefined) write.caller.respond(response);
   }
@@ -165,9 +192,9 @@ export class Requests {
     this.options.raiseFormat(caller, frame);
   }
 
-  private receiveWrite(caller: Caller, frame: WriteRequest): void {
+  private receiveWrite(caller: Caller, frame: WriteRequest, allowed: AllowedWrite | undefined): void {
     try {
-      const command = decodeClientCommand(frame.command);
+      const command = allowed?.command ?? decodeClientCommand(frame.command);
       checkNoDuplicateWrites(command.operation);
       const rejection = this.options.checkWrite(command, caller);
       if (rejection !== undefined) throw rejection;
@@ -176,7 +203,13 @@ export class Requests {
         this.options.sessionLimiter.claim(caller, session.sessionId);
       const first = !this.options.proposals.hasQueued;
       if (
-        !this.options.proposals.add({ caller, requestId: frame.requestId, bytes: frame.command, command })
+        !this.options.proposals.add({
+          caller,
+          requestId: frame.requestId,
+          bytes: frame.command,
+          command,
+          authorization: allowed?.authorization,
+        })
       ) {
         throw new KvorumError(
           'OVERLOADED',
@@ -236,7 +269,10 @@ export class Requests {
   private conflictResponse(write: PendingWrite, result: CommandResult): WriteResponse | undefined {
     const { caller, requestId, command } = write;
     const { revision, count } = result;
-    const key = soleKeyOf(command.operation);
+    const { operation } = command;
+    // A write without a condition needs no right to read. It gets a conflict only by reusing the sequence
+    // number of another write, and must then reveal nothing.
+    const key = 'condition' in operation ? soleKeyOf(operation) : undefined;
     // The store was empty at revision 0, and a read at 0 would mean the latest revision.
     const isAbsent = key === undefined || revision === 0;
     const current = isAbsent ? undefined : this.currentAt(key, revision);
@@ -331,6 +367,9 @@ export class Requests {
       case 'TOO_LARGE':
         return errorResponse(requestId, code, tooLargeMessage(command, count));
       case 'INVALID_ARGUMENT':
+        if (command.operation.kind === 'changeAccess') {
+          return errorToResponse(requestId, accessChangeError(command.operation, count));
+        }
         return errorResponse(requestId, code, invalidStepMessage(command.operation, result));
       case 'LEASE_NOT_FOUND':
       case 'LEASE_LIMIT':
@@ -343,7 +382,7 @@ export class Requests {
       case 'DENIED':
         return denied(requestId, command.operation, result);
       case 'SESSION_LIMIT': {
-        const message = `session limit reached (${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes per cluster, ${kvLimits.sessionWindow} open writes per session); reuse one client for many calls, and close unused clients`;
+        const message = `session limit reached (${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes per cluster, ${kvLimits.sessionWindow} open writes per session, and with access control a user's limit of sessions); reuse one client for many calls, and close unused clients`;
         return errorResponse(requestId, code, message);
       }
       case 'SESSION_EXPIRED':
@@ -358,6 +397,8 @@ export class Requests {
           code,
           'this write is a duplicate: the client has already confirmed that it received the response',
         );
+      case 'UNAVAILABLE':
+        return errorResponse(requestId, code, 'the access rules changed before the write was applied; retry');
       case 'UNSUPPORTED':
         return errorResponse(requestId, code, unsupported(newestFeatureOf(command)).message);
       default:
@@ -429,7 +470,7 @@ function leaseErrorMessage(
   }
   const { leasesMax, leaseTableBytesMax, leaseKeysMax, leaseKeyBytesMax } = kvLimits;
   if (operation.kind === 'grantLease') {
-    return `the cluster has reached its limit of ${leasesMax} leases or ${leaseTableBytesMax} bytes of leases and their keys; use one lease for many keys`;
+    return `the cluster has reached its limit of ${leasesMax} leases or ${leaseTableBytesMax} bytes of leases and their keys, or with access control the user its limit of leases; use one lease for many keys`;
   }
   return `lease ${id} has reached its limit of ${leaseKeysMax} keys or ${leaseKeyBytesMax} bytes of keys, or the cluster its limit of ${leaseTableBytesMax} bytes of leases and their keys; nothing was changed`;
 }

@@ -47,6 +47,12 @@ export interface ClientsOptions {
    * and retries.
    */
   hello(): ServerHello | string;
+  readonly tokens: {
+    /** Calls `done` once, possibly before it returns. */
+    authenticate(token: string, address: string, done: (result: Principal | KvorumError) => void): void;
+    /** Calls `ended` when the principal's token is revoked or expires. Returns a function that cancels this. */
+    hold(principal: Principal, ended: () => void): () => void;
+  };
   request(caller: Caller, frame: RequestFrame): void;
   /** Forwards a request that needs another node, and returns whether it did. */
   forward(caller: Caller, frame: RequestFrame): boolean;
@@ -74,7 +80,10 @@ const streamBacklogBytes = 2 * linkBacklogBytes;
 
 /** One connection, as a `Caller`. Responses to a closed connection are dropped. */
 class Client implements StreamCaller {
-  readonly principal: Principal;
+  /** A token replaces it during the handshake. */
+  principal: Principal;
+  /** Set once the hello of a client with a token has arrived. */
+  releaseToken: (() => void) | undefined = undefined;
   readonly limits: CallerLimits;
   readonly link: LinkId;
   readonly requests: PendingRequests;
@@ -283,6 +292,10 @@ export class Clients {
       case 'members':
       case 'changeMember':
       case 'join':
+      case 'listAccess':
+      case 'explainAccess':
+      case 'whoami':
+      case 'login':
         this.request(client, frame);
         return;
       default:
@@ -313,8 +326,40 @@ export class Clients {
   }
 
   private handleHello(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
-    if (client.isHandshakeDone) throw new KvorumError('PROTOCOL', 'a second hello on one connection');
+    if (client.isHandshakeDone || client.releaseToken !== undefined)
+      throw new KvorumError('PROTOCOL', 'a second hello on one connection');
     client.isProtocol3 = agreedProtocol(ownVersions, hello, 'this node', 'the client') < largeValuesProtocol;
+    const token = this.options.network.takeToken?.(client.link);
+    if (token === undefined) return this.completeHandshake(client, hello);
+    client.releaseToken = () => undefined;
+    this.options.tokens.authenticate(token, client.address, (result) => {
+      if (client.isGone) return;
+      try {
+        this.acceptToken(client, result);
+        this.completeHandshake(client, hello);
+      } catch (error) {
+        this.failed(client, error);
+      }
+    });
+  }
+
+  /** A token wins over a certificate, and a bad token throws instead of falling back to it. */
+  private acceptToken(client: Client, result: Principal | KvorumError): void {
+    if (result instanceof KvorumError) {
+      // The error frame tells the client whether a retry can help.
+      const frames = [errorResponse(0, result.code, result.message)];
+      for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
+      throw result;
+    }
+    client.principal = result;
+    client.releaseToken = this.options.tokens.hold(result, () => {
+      // A client that has ended its own login gets the response first.
+      this.flushOne(client);
+      this.disconnect(client, 'DENIED', 'the token of this connection was revoked or has expired');
+    });
+  }
+
+  private completeHandshake(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
     const respond = this.options.hello();
     if (typeof respond === 'string') throw new KvorumError('UNAVAILABLE', respond);
     const ids = [undefined, respond.clusterId, ...(respond.earlierIds ?? [])];
@@ -444,6 +489,7 @@ export class Clients {
 
   private forget(client: Client): void {
     client.isGone = true;
+    client.releaseToken?.();
     client.outbox = [];
     this.byLink.delete(client.link);
     this.scheduler.forget(client);

@@ -83,6 +83,6 @@ export class Relay {
 }
 
 function needsLeader(frame: RequestFrame): boolean {
-  if (isMutation(frame.kind) || frame.kind === 'members') return true;
+  if (isMutation(frame.kind) || frame.kind === 'members' || frame.kind === 'login') return true;
   return 'consistency' in frame && frame.consistency.kind === 'leaderLease';
 }

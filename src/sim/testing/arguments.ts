@@ -49,7 +49,8 @@ export function optionsOf(options: TestClusterOptions): { readonly nodes: number
  * far.
  */
 export function clientNameOf(options: TestClientOptions, taken: readonly string[], count: number): string {
-  fieldsOf(options, 'client', ['name', 'timeoutMs', 'limits']);
+  fieldsOf(options, 'client', ['name', 'timeoutMs', 'limits', 'token']);
+  if (options.token !== undefined && typeof options.token !== 'string') throw invalid('token must be text');
   if (count >= clientsMax) {
     throw invalid(`a test cluster has at most ${clientsMax} clients; use one for several calls`);
   }

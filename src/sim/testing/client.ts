@@ -139,7 +139,11 @@ function describeRequest(request: EngineRequest): string {
     case 'raiseFormat':
       return `upgrade the format level to ${request.level}`;
     case 'members':
-      return 'members';
+    case 'listAccess':
+    case 'explainAccess':
+    case 'whoami':
+    case 'login':
+      return request.kind;
     case 'changeMember':
       return `${request.change} member ${request.nodeId}`;
     case 'join':
@@ -164,6 +168,10 @@ function describeResponse(response: Exclude<Parameters<EngineDone>[0], KvorumErr
     case 'members':
     case 'memberChanged':
     case 'joined':
+    case 'accessPage':
+    case 'accessExplained':
+    case 'identity':
+    case 'loggedIn':
       return response.kind;
     case 'leases':
       return `${response.leases.length} leases`;

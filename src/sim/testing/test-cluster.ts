@@ -142,6 +142,7 @@ export class TestCluster implements AsyncDisposable {
     const timeoutMs = timeoutOf(options.timeoutMs, defaultCallTimeoutMs);
     const limits = resolveLimits(options.limits);
     const ordinal = firstClientOrdinal + this.#clients.size;
+    if (options.token !== undefined) network.tokens.set(name, options.token);
     const { env, process } = clientProcess(
       scheduler,
       network,

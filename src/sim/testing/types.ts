@@ -19,6 +19,8 @@ export interface TestClientOptions {
   readonly name?: string | undefined;
   /** The default timeout of its calls in virtual milliseconds, 1 .. 2^31-1. Default 10,000. */
   readonly timeoutMs?: number | undefined;
+  /** A token from `kv.access` that authenticates the client. Default: the client is anonymous. */
+  readonly token?: string | undefined;
   /** Overrides the client's default limits. */
   readonly limits?: Partial<ClientLimits> | undefined;
 }

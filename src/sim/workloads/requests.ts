@@ -122,6 +122,10 @@ export function resultOf(call: OperationCall, response: EngineResult | KvorumErr
     case 'members':
     case 'memberChanged':
     case 'joined':
+    case 'accessPage':
+    case 'accessExplained':
+    case 'identity':
+    case 'loggedIn':
       return {
         kind: 'failed',
         code: `unexpected response ${response.kind} to ${call.kind}`,

@@ -1,6 +1,7 @@
 // Declares the frames that a client sends to a node. Every request starts with its `requestId`. The responses
 // are declared in `responses.ts`.
 
+import { accessLimits } from '../../kv/access/model.js';
 import { kvLimits } from '../../kv/commands.js';
 import {
   ascii,
@@ -19,6 +20,7 @@ import {
 } from '../fields.js';
 import { withFastPath, extended, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
+import { accessName } from './access.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
 
 /** Chosen by the client, and ascending within a connection. */
@@ -240,6 +242,38 @@ const join = frame(21, 'join', {
 });
 export type JoinRequest = FrameOf<typeof join>;
 
+/** One page of the access table, in the order of names or token ids. */
+const listAccess = frame(22, 'listAccess', {
+  ...read,
+  section: enumOf({ users: 0, roles: 1, tokens: 2 }),
+  /** Start after this name or id. */
+  after: optional(accessName),
+  /** For `tokens`: only those of this user. */
+  user: optional(accessName),
+});
+export type ListAccessRequest = FrameOf<typeof listAccess>;
+
+/** Asks whether a user has a right. A verb ignores the range. */
+const explainAccess = frame(23, 'explainAccess', {
+  ...read,
+  /** `undefined`: the caller. */
+  user: optional(accessName),
+  right: enumOf({ read: 0, write: 1, backup: 2, operate: 3 }),
+  ...bounds,
+});
+export type ExplainAccessRequest = FrameOf<typeof explainAccess>;
+
+const whoami = frame(24, 'whoami', read);
+export type WhoamiRequest = FrameOf<typeof whoami>;
+
+/** Asks the leader to exchange a password for a token. */
+const login = frame(25, 'login', {
+  ...timed,
+  user: accessName,
+  password: bytes(accessLimits.passwordBytesMax, 1),
+});
+export type LoginRequest = FrameOf<typeof login>;
+
 export type ClientFrame =
   | ClientHello
   | WriteRequest
@@ -262,6 +296,10 @@ export type ClientFrame =
   | LeaseKeysRequest
   | MembersRequest
   | ChangeMemberRequest
+  | ListAccessRequest
+  | ExplainAccessRequest
+  | WhoamiRequest
+  | LoginRequest
   | JoinRequest;
 
 export const clientFrames = {
@@ -287,4 +325,8 @@ export const clientFrames = {
   members,
   changeMember,
   join,
+  listAccess,
+  explainAccess,
+  whoami,
+  login,
 } as const satisfies FrameTable<ClientFrame>;

@@ -35,6 +35,16 @@ import {
 } from '../frame.js';
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
+import {
+  accessName,
+  explainedGrantsMax,
+  roleGrant,
+  roleNames,
+  roleRow,
+  tokenId,
+  tokenRow,
+  userRow,
+} from './access.js';
 import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
 import { nodeHealth, nodeStatus } from './status.js';
 
@@ -357,6 +367,45 @@ const joined = frame(20, 'joined', {
 });
 export type JoinResponse = FrameOf<typeof joined>;
 
+/** One page of the access table. Only the requested section has items. */
+const accessPage = frame(21, 'accessPage', {
+  requestId,
+  version: count,
+  isEnabled: boolean,
+  users: listOf(userRow, wireLimits.pageRecordsMax),
+  roles: listOf(roleRow, wireLimits.pageRecordsMax),
+  tokens: listOf(tokenRow, wireLimits.pageRecordsMax),
+  more: boolean,
+});
+export type AccessPage = FrameOf<typeof accessPage>;
+
+const accessExplained = frame(22, 'accessExplained', {
+  requestId,
+  isAllowed: boolean,
+  reason: message,
+  /** The roles and grants that give the right. */
+  roles: roleNames,
+  grants: listOf(roleGrant, explainedGrantsMax),
+});
+export type AccessExplanation = FrameOf<typeof accessExplained>;
+
+/** The response to `whoami`. */
+const identity = frame(23, 'identity', {
+  requestId,
+  isEnabled: boolean,
+  principal: ascii(kvLimits.principalBytesMax),
+  user: optional(accessName),
+  exists: boolean,
+  roles: roleNames,
+  tokenId: optional(tokenId),
+  /** 0 without a token, or if it never expires. */
+  expiresMs: count,
+});
+export type IdentityResponse = FrameOf<typeof identity>;
+
+const loggedIn = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
+export type LoginResponse = FrameOf<typeof loggedIn>;
+
 export type ServerFrame =
   | ServerHello
   | LeaderNotice
@@ -377,6 +426,10 @@ export type ServerFrame =
   | LeaseKeysResponse
   | MembersResponse
   | MemberChangedResponse
+  | AccessPage
+  | AccessExplanation
+  | IdentityResponse
+  | LoginResponse
   | JoinResponse;
 
 export const serverFrames = {
@@ -400,4 +453,8 @@ export const serverFrames = {
   members,
   memberChanged,
   joined,
+  accessPage,
+  accessExplained,
+  identity,
+  loggedIn,
 } as const satisfies FrameTable<ServerFrame>;

@@ -4,9 +4,11 @@
 
 import { asBuffer, pooledBytes, signedWordAt, writeByteString, writeWord } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { AccessReader } from '../../kv/access/encoding.js';
 import {
   clientCommand,
   isBySlot,
+  type Authorization,
   type ClientCommand,
   type ClientOperation,
   type Command,
@@ -19,6 +21,7 @@ import {
 } from '../../kv/commands.js';
 import type { CommandFeature, LevelledKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
+import { loginFields, readLogin } from './access.js';
 import {
   byNumber,
   checkAvailable,
@@ -41,10 +44,10 @@ import { operationCodecs } from './operations.js';
 interface LeaderCommandCodec<C extends LeaderCommand> {
   readonly number: number;
   /** The size of the fields that follow the command number. */
-  readonly size: number;
+  readonly size: number | ((command: C) => number);
   write(into: Buffer, command: C): void;
-  /** Throws `PROTOCOL`. */
-  check(bytes: Buffer, at: number): void;
+  /** Throws `PROTOCOL`. A codec without a fixed size must check that its fields end at `end`. */
+  check(bytes: Buffer, at: number, end: number): void;
   read(bytes: Buffer, at: number): C;
 }
 
@@ -105,6 +108,17 @@ const leaderCodecs: {
     check: () => undefined,
     read: () => ({ kind: 'expireLeases' }),
   },
+  login: {
+    number: 20,
+    size: (command) => loginFields(command).length,
+    write: (into, command) => void writeByteString(into, 1, loginFields(command)),
+    check: (bytes, at, end) => {
+      const from = new AccessReader(bytes, at, end);
+      readLogin(from);
+      if (from.at !== end) malformed(`the login has ${end - from.at} unexpected trailing bytes`);
+    },
+    read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),
+  },
 };
 
 const readSessionId = repeatedTextReader();
@@ -115,7 +129,7 @@ const leaderKinds = byNumber(leaderCodecs);
 export function encodeCommand(command: Command): Uint8Array {
   if (command.kind !== 'client') {
     const codec = leaderCodecs[command.kind] as LeaderCommandCodec<LeaderCommand>;
-    const bytes = pooledBytes(1 + codec.size);
+    const bytes = pooledBytes(1 + (typeof codec.size === 'number' ? codec.size : codec.size(command)));
     bytes[0] = codec.number;
     codec.write(bytes, command);
     return bytes;
@@ -165,7 +179,13 @@ export function decodeCommand(bytes: Uint8Array): Command {
  * Like `decodeCommand`, for the bytes from `at` to `end`, sent by `principal`. The caller has checked the
  * command's size.
  */
-export function readCommand(bytes: Buffer, at: number, end: number, principal?: PrincipalName): Command {
+export function readCommand(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  principal?: PrincipalName,
+  authorization?: Authorization,
+): Command {
   const kind = checkCommand(bytes, at, end);
   const isGuarded = hasGuard(bytes, at);
   if (!isClientCommand(bytes, at)) {
@@ -180,7 +200,7 @@ export function readCommand(bytes: Buffer, at: number, end: number, principal?: 
   );
   const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationAt) : undefined;
-  return clientCommand(session, operation, guard, principal);
+  return clientCommand(session, operation, guard, principal, authorization);
 }
 
 /** Like `decodeCommand`, for bytes from a client. Rejects leader-only commands with `PROTOCOL`. */
@@ -245,8 +265,9 @@ function checkLeaderCommand(bytes: Buffer, at: number, end: number, number: numb
   const kind = leaderKinds[number];
   if (kind === undefined) malformed(`unknown command code ${number}`);
   const { size, check } = leaderCodecs[kind];
-  if (at + 1 + size !== end) malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
-  check(bytes, at + 1);
+  if (typeof size === 'number' && at + 1 + size !== end)
+    malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
+  check(bytes, at + 1, end);
   return kind;
 }
 

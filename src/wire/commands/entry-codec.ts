@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.js';
 import { asBuffer } from '../../base/bytes.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Command, EntryTimes, PrincipalName } from '../../kv/commands.js';
+import type { Authorization, Command, EntryTimes, PrincipalName } from '../../kv/commands.js';
 import { checkKnownLevel, type Software } from '../../kv/format-level.js';
 import { arrayAt, asciiAt, checkArity, hexAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
@@ -26,7 +26,13 @@ import {
 import { describe, type WireValue } from '../values.js';
 import { readCommand } from './command-codec.js';
 import { tooLarge } from './keys.js';
-import { checkPrincipalTag, readPrincipalTag, principalTagBytes, writePrincipalTag } from './principal.js';
+import {
+  checkPrincipalTag,
+  readAuthorization,
+  readPrincipalTag,
+  principalTagBytes,
+  writePrincipalTag,
+} from './principal.js';
 
 /** The record's format version for a restored cluster and for any other. */
 const bootstrapFormatVersions = { restored: 3, plain: 2 } as const;
@@ -58,18 +64,19 @@ export interface BootstrapRecord {
 
 /**
  * Copies the commands verbatim into a new payload. `level` is the format level of the state they apply to.
- * `principals` has each command's authenticated sender, and may be omitted if all are anonymous. The caller
- * must respect `entryLimits` and pass integer times in 0 .. 2^53-1; both are asserted.
+ * `principals` has each command's authenticated sender, and may be omitted if all are anonymous.
+ * `authorizations` needs `principals`, and may be omitted while access control is off. The caller must respect `entryLimits` and pass integer times in 0 .. 2^53-1; both are asserted.
  */
 export function encodeEntryPayload(
   times: EntryTimes,
   level: number,
   commands: readonly Uint8Array[],
   principals?: readonly (PrincipalName | undefined)[],
+  authorizations?: readonly (Authorization | undefined)[],
 ): Uint8Array {
   let commandBytes = 0;
   for (const command of commands) commandBytes += command.length;
-  const tagBytes = principals === undefined ? 0 : totalTagBytes(principals);
+  const tagBytes = principals === undefined ? 0 : totalTagBytes(principals, authorizations);
   const bytesMax = commands.length > 1 ? entryLimits.bytesMax - tagBytes : commandBytesMax;
   assert(
     commands.length <= entryLimits.commandsMax && commandBytes <= bytesMax,
@@ -94,21 +101,26 @@ export function encodeEntryPayload(
     const command = commands[i] as Uint8Array;
     const principal = principals?.[i];
     payload.writeUInt32LE(command.length, offset);
-    payload[offset + 4] = principalTagBytes(principal);
-    const start = writePrincipalTag(payload, offset + commandHeaderBytes, principal);
+    const authorization = authorizations?.[i];
+    payload[offset + 4] = principalTagBytes(principal, authorization);
+    const start = writePrincipalTag(payload, offset + commandHeaderBytes, principal, authorization);
     payload.set(command, start);
     offset = start + command.length;
   }
   return payload;
 }
 
-function totalTagBytes(principals: readonly (PrincipalName | undefined)[]): number {
+function totalTagBytes(
+  principals: readonly (PrincipalName | undefined)[],
+  authorizations: readonly (Authorization | undefined)[] | undefined,
+): number {
   let sum = 0;
-  for (const principal of principals) {
+  for (let i = 0; i < principals.length; i++) {
+    const principal = principals[i];
     const bytes = principalTagBytes(principal);
     if (bytes === 1 || bytes > principalTagBytesMax)
       assert(false, `a principal tag of ${bytes} bytes is outside its limits`);
-    sum += bytes;
+    sum += principalTagBytes(principal, authorizations?.[i]);
   }
   return sum;
 }
@@ -231,7 +243,13 @@ function readLoggedCommand(
   const tagAt = offset + commandHeaderBytes;
   if (tagAt === start) return readCommand(payload, start, end);
   checkPrincipalTag(payload, tagAt, start, payload[0] as number, software);
-  return readCommand(payload, start, end, readPrincipalTag(payload, tagAt, start));
+  return readCommand(
+    payload,
+    start,
+    end,
+    readPrincipalTag(payload, tagAt, start),
+    readAuthorization(payload, tagAt),
+  );
 }
 
 function isLevel(level: number): boolean {

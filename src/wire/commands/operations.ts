@@ -4,6 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type ClientOperation } from '../../kv/commands.js';
+import { changeAccessCodec } from './access.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
 import {
@@ -75,6 +76,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     read: (bytes, at) => ({ kind: 'raiseRevision', revision: readUint(bytes, at) }),
   },
   ...leaseCodecs,
+  changeAccess: changeAccessCodec,
 };
 
 /** Throws `INVALID_ARGUMENT` for a raise that would leave too few revisions for later writes. */

@@ -1,6 +1,7 @@
 // Writes one key.
 
 import { kvLimits, type PutOperation } from '../../commands.js';
+import { attachmentsOf } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { existingOf, holds } from './condition.js';
 
@@ -21,7 +22,8 @@ export const put: OperationRule<PutOperation> = {
     }
     const previous = memtables.head(key);
     if (!holds(condition, existingOf(previous))) return change.result('CONFLICT', 0);
-    const rejection = leaseId === 0 ? undefined : tables.leases.checkAttach(leaseId, key, context.principal);
+    const rejection =
+      leaseId === 0 ? undefined : attachmentsOf(tables).checkAttach(leaseId, key, context.principal);
     if (rejection !== undefined) return change.result(rejection, 0);
     if (keepValue || keepLease) {
       const existing = existingOf(previous);

@@ -18,6 +18,10 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
     if (ttlMs > ttlMsMax) return change.result('INVALID_ARGUMENT', 0);
     const principal = shared === true ? sharedOwner : context.principal;
+    // Shared leases do not record who granted them, so all of them count towards the sender's share.
+    const isOverShare =
+      tables.leases.countOf(principal) >= tables.access.shareOf(context.principal, 'leases');
+    if (isOverShare && tables.leases.get(leaseId) === undefined) return change.result('LEASE_LIMIT', 0);
     // No other effect of the command includes the owner, so hash it here.
     if (principal !== undefined) context.effects.text(principal);
     return change.result(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);

@@ -1,10 +1,10 @@
-// Revokes a lease at its owner's request.
+// Revokes a lease at the request of its owner or of a root user.
 
 import { assert } from '../../../base/assert.js';
 import type { RevokeLeaseOperation } from '../../commands.js';
-import { mayUse } from '../../tables/owner.js';
 import type { OperationRule } from '../rule.js';
 import { LeaseDeletion } from './delete-leases.js';
+import { mayRevoke } from '../lease-access.js';
 
 export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   growsStore: () => false,
@@ -19,7 +19,8 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
     const { change, tables } = scope;
     const lease = tables.leases.get(leaseId);
     if (lease === undefined) return change.result('LEASE_NOT_FOUND', 0);
-    if (!mayUse(lease.owner, context.principal)) return change.result('DENIED', 0);
+    // Only the first call checks, because a large lease is deleted over several.
+    if (context.load === undefined && !mayRevoke(tables, lease, context)) return change.result('DENIED', 0);
     context.load ??= new LeaseDeletion([lease]);
     assert(context.load instanceof LeaseDeletion, 'another command is in progress');
     return context.load.advance(scope) ? change.result('OK', change.count) : undefined;

@@ -4,6 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
 import { existingOf } from '../keys/condition.js';
+import { attachmentsOf } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { KeyCount } from './key-count.js';
 import { Plan } from './plan.js';
@@ -26,7 +27,7 @@ export const transaction: OperationRule<TransactionOperation> = {
     const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
     context.load ??= new Plan(
       memtables,
-      tables.leases,
+      attachmentsOf(tables),
       change,
       operation,
       context.principal,

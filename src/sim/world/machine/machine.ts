@@ -11,6 +11,7 @@ import type { NodeEvent, NodeEventKind, ServerEnv } from '../../../server/events
 import type { RestoredStore } from '../../../server/backup/restore.js';
 import type { StreamTopics } from '../../../server/api/streams.js';
 import { ClusterView } from '../../../server/cluster/cluster-view.js';
+import { blockingHasher } from '../../../server/access/password-hashers.js';
 import { ServerNode } from '../../../server/node.js';
 import { EventLog } from '../../../server/observability/event-log.js';
 import type { Member } from '../../../wire/clients/responses.js';
@@ -353,6 +354,7 @@ export class Machine {
       stores: this.stores.attach(process),
       topics: this.context.topics,
       certifiedCluster: plan.knobs.certificates === true ? virtualCluster : undefined,
+      hashPassword: blockingHasher,
       software: this.software,
       version: 'simulated',
       pid: this.incarnation,

@@ -52,6 +52,8 @@ export class VirtualNetwork {
   clientTap: ClientTap | undefined;
   /** The certificate identity of each host. Unlisted hosts are unauthenticated. */
   readonly identities = new Map<string, Identity>();
+  /** The bearer token that each client host presents. */
+  readonly tokens = new Map<string, string>();
   private readonly listeners = new Map<string, Listener>();
   /** Addresses of machines without power, where connections time out instead of being refused. */
   private readonly unpoweredAddresses = new Set<string>();
@@ -336,6 +338,11 @@ class NodeNetwork implements Network {
   identityOf(link: LinkId): Identity | undefined {
     const entry = this.table.get(link);
     return entry && this.world.identities.get(otherEnd(entry.connection, entry.endpoint).hostName);
+  }
+
+  takeToken(link: LinkId): string | undefined {
+    const entry = this.table.get(link);
+    return entry && this.world.tokens.get(otherEnd(entry.connection, entry.endpoint).hostName);
   }
 
   close(link: LinkId, reason: string): void {

@@ -1,0 +1,34 @@
+// Bearer tokens: `kvt_<id>_<secret>`. The cluster stores only the id and the SHA-256 of the whole text. The
+// secret has 256 random bits, so a fast hash is enough.
+
+import { createHash, timingSafeEqual } from 'node:crypto';
+import { fromByteString, toHex, type ByteString } from '../base/bytes.js';
+import type { Entropy } from '../base/env.js';
+
+const tokenPattern = /^kvt_([0-9a-f]{16})_[0-9a-f]{64}$/;
+
+export interface MintedToken {
+  readonly text: string;
+  readonly id: string;
+  readonly sha256: ByteString;
+}
+
+export function mintToken(entropy: Entropy): MintedToken {
+  const id = toHex(entropy.bytes(8));
+  const text = `kvt_${id}_${toHex(entropy.bytes(32))}`;
+  return { text, id, sha256: digestOf(text).toString('latin1') };
+}
+
+/** `undefined` if the text does not have the form of a token. */
+export function tokenIdOf(text: string): string | undefined {
+  return tokenPattern.exec(text)?.[1];
+}
+
+/** Compares in constant time. */
+export function tokenMatches(text: string, sha256: ByteString): boolean {
+  return timingSafeEqual(digestOf(text), fromByteString(sha256));
+}
+
+function digestOf(text: string): Buffer {
+  return createHash('sha256').update(text).digest();
+}

@@ -1,0 +1,318 @@
+// Implements `kv.access`. Changes are ordinary writes, so each is applied once however often it is retried.
+// Tokens are generated and passwords hashed here, and only their hashes enter the log.
+
+import { prefixEnd, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { hashPassword, saltBytes } from '../../certificates/passwords.js';
+import { mintToken, tokenIdOf } from '../../certificates/tokens.js';
+import type { AccessChange, Role } from '../../kv/access/model.js';
+import { checkAccessChange } from '../../kv/access/validation.js';
+import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/commands.js';
+import type { AccessPage } from '../../wire/clients/responses.js';
+import { changeAccessCodec } from '../../wire/commands/access.js';
+import * as check from '../arguments.js';
+import { callError } from '../call-errors.js';
+import type { ClientClock } from '../clock-types.js';
+import type { EngineListAccess, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
+import type { Requester } from '../history/calls.js';
+import type { CallOptions } from '../options.js';
+import { readAt } from '../read-requests.js';
+import { timeLeftMs } from '../time-left.js';
+import * as given from './arguments.js';
+import { changesBetween, definitionsOf } from './difference.js';
+import type {
+  Access,
+  AccessChangeOptions,
+  AccessDefinitions,
+  AccessExplanation,
+  AccessIdentity,
+  AccessQuestion,
+  AccessRole,
+  AccessRoleDefinition,
+  AccessTable,
+  AccessToken,
+  AccessUser,
+  AccessUserDefinition,
+  AccessVersion,
+  CreateTokenOptions,
+  ListTokensOptions,
+  NewToken,
+} from './types.js';
+
+/** One public call. Its requests share a deadline. */
+interface Call<Options = AccessChangeOptions> {
+  readonly name: string;
+  readonly options: Options;
+  readonly deadlineMs: number;
+}
+
+type Listing = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles' | 'tokens'>;
+
+const tokenTtlMsMin = 1_000;
+/** A hundred years. */
+const tokenTtlMsMax = 3_155_760_000_000;
+
+export class AccessClient implements Access {
+  readonly #requester: Pick<Requester, 'call' | 'timeoutMs'>;
+  readonly #clock: ClientClock;
+
+  constructor(requester: Pick<Requester, 'call' | 'timeoutMs'>, clock: ClientClock) {
+    this.#requester = requester;
+    this.#clock = clock;
+  }
+
+  async enable(options?: AccessChangeOptions): Promise<AccessVersion> {
+    return this.#change(this.#beginChange('enable', options), [{ kind: 'enable' }]);
+  }
+
+  async disable(options?: AccessChangeOptions): Promise<AccessVersion> {
+    return this.#change(this.#beginChange('disable', options), [{ kind: 'disable' }]);
+  }
+
+  async putUser(
+    user: AccessUserDefinition & { readonly password?: string | undefined },
+    options?: AccessChangeOptions,
+  ): Promise<AccessVersion> {
+    const call = this.#beginChange('putUser', options);
+    const fields = given.objectOf(user, ['name', 'roles', 'limits', 'password', 'hasPassword'], 'a user');
+    const put = { kind: 'putUser', ...given.userOf(fields) } as const;
+    if (fields.password === undefined) return this.#change(call, [put]);
+    const passwordHash = await this.#hash(fields.password);
+    return this.#change(call, [put, { kind: 'setPassword', name: put.name, passwordHash }]);
+  }
+
+  async removeUser(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
+    const change = { kind: 'removeUser', name: given.nameOf(name, 'user') } as const;
+    return this.#change(this.#beginChange('removeUser', options), [change]);
+  }
+
+  async setPassword(
+    name: string,
+    password: string | null,
+    options?: AccessChangeOptions,
+  ): Promise<AccessVersion> {
+    const call = this.#beginChange('setPassword', options);
+    given.nameOf(name, 'user');
+    const passwordHash = password === null ? undefined : await this.#hash(password);
+    return this.#change(call, [{ kind: 'setPassword', name, passwordHash }]);
+  }
+
+  async users(options?: CallOptions): Promise<readonly AccessUser[]> {
+    return (await this.#list(this.#begin('users', options), ['users'])).users;
+  }
+
+  async putRole(role: AccessRoleDefinition, options?: AccessChangeOptions): Promise<AccessVersion> {
+    return this.#change(this.#beginChange('putRole', options), [{ kind: 'putRole', ...given.roleOf(role) }]);
+  }
+
+  async removeRole(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
+    const change = { kind: 'removeRole', name: given.nameOf(name, 'role') } as const;
+    return this.#change(this.#beginChange('removeRole', options), [change]);
+  }
+
+  async roles(options?: CallOptions): Promise<readonly AccessRole[]> {
+    return (await this.#list(this.#begin('roles', options), ['roles'])).roles.map(publicRoleOf);
+  }
+
+  async createToken(user: string, options?: CreateTokenOptions): Promise<NewToken> {
+    const call = this.#begin('createToken', options, ['ttlMs', 'note']);
+    const { ttlMs, note = '' } = call.options;
+    const createdMs = Math.floor(this.#clock.wallMs());
+    const expiresMs =
+      ttlMs === undefined
+        ? undefined
+        : createdMs + given.integerOf(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
+    const { text, id, sha256 } = mintToken({ bytes: (length) => this.#clock.randomBytes(length) });
+    const names = { id, user: given.nameOf(user, 'user'), note: given.textOf(note, 'note') };
+    const token = { ...names, sha256, createdMs, expiresMs: expiresMs ?? 0, isLogin: false };
+    await this.#change(call, [{ kind: 'createToken', token }]);
+    return { token: text, id, user, expiresMs };
+  }
+
+  async revokeToken(id: string, options?: CallOptions): Promise<void> {
+    const change = { kind: 'revokeToken', id: given.textOf(id, 'a token id') } as const;
+    await this.#change(this.#begin('revokeToken', options), [change]);
+  }
+
+  async tokens(options?: ListTokensOptions): Promise<readonly AccessToken[]> {
+    const call = this.#begin('tokens', options, ['user']);
+    const { user } = call.options;
+    const { tokens } = await this.#list(
+      call,
+      ['tokens'],
+      user === undefined ? user : given.nameOf(user, 'user'),
+    );
+    return tokens.map((token) => ({ ...token, expiresMs: expiryOf(token) }));
+  }
+
+  async login(user: string, password: string, options?: CallOptions): Promise<NewToken> {
+    const call = this.#begin('login', options);
+    const credentials = { user: given.nameOf(user, 'user'), password: given.passwordOf(password) };
+    const { token, expiresMs } = await this.#send<'login'>(call, { kind: 'login', ...credentials });
+    return { token, id: tokenIdOf(token) ?? '', user, expiresMs };
+  }
+
+  async logout(id: string, options?: CallOptions): Promise<void> {
+    await this.#change(this.#begin('logout', options), [
+      { kind: 'logout', id: given.textOf(id, 'a token id') },
+    ]);
+  }
+
+  async explain(question: AccessQuestion, options?: CallOptions): Promise<AccessExplanation> {
+    const call = this.#begin('explain', options);
+    const fields = given.objectOf(question, ['user', 'right', ...given.selectionNames], 'the question');
+    const user = fields.user === undefined ? undefined : given.nameOf(fields.user, 'user');
+    const request = {
+      kind: 'explainAccess',
+      user,
+      right: fields.right,
+      ...spanOf(fields),
+      ...readAt(0),
+    } as const;
+    const { isAllowed, reason, roles, grants } = await this.#send<'explainAccess'>(call, request);
+    return {
+      isAllowed,
+      reason,
+      roles,
+      grants: grants.map((grant) => ({ role: grant.role, ...given.publicGrantOf(grant) })),
+    };
+  }
+
+  async whoami(options?: CallOptions): Promise<AccessIdentity> {
+    const found = await this.#send<'whoami'>(this.#begin('whoami', options), {
+      kind: 'whoami',
+      ...readAt(0),
+    });
+    const { isEnabled, principal, user, exists, roles, tokenId } = found;
+    return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: expiryOf(found) };
+  }
+
+  async table(options?: CallOptions): Promise<AccessTable> {
+    const { version, isEnabled, users, roles } = await this.#list(this.#begin('table', options), [
+      'users',
+      'roles',
+    ]);
+    return { version, isEnabled, users, roles: roles.map(publicRoleOf) };
+  }
+
+  async replace(definitions: AccessDefinitions, options?: AccessChangeOptions): Promise<AccessVersion> {
+    const call = this.#beginChange('replace', options);
+    const wanted = definitionsOf(definitions);
+    const current = await this.#list(call, ['users', 'roles']);
+    const { ifVersion = current.version } = call.options;
+    if (ifVersion !== current.version) throw conflict(call, ifVersion, current.version);
+    const changes = changesBetween(current, wanted);
+    return changes.length === 0
+      ? { version: ifVersion }
+      : this.#change({ ...call, options: { ...call.options, ifVersion } }, changes);
+  }
+
+  #begin<Options extends CallOptions>(
+    name: string,
+    options: Options | undefined,
+    extra: readonly string[] = [],
+  ): Call<Partial<Options>> {
+    const known = ['timeoutMs', 'signal', ...extra];
+    const fields: Partial<Options> =
+      options === undefined ? {} : given.objectOf(options, known, `the options object of ${name}`);
+    const deadlineMs = this.#clock.nowMs() + check.timeoutOf(fields.timeoutMs, this.#requester.timeoutMs);
+    return { name: `access.${name}`, options: fields, deadlineMs };
+  }
+
+  #beginChange(name: string, options: AccessChangeOptions | undefined): Call {
+    const call = this.#begin(name, options, ['ifVersion']);
+    if (call.options.ifVersion !== undefined) given.integerOf(call.options.ifVersion, 'ifVersion', 0);
+    return call;
+  }
+
+  async #send<Kind extends RequestKind>(
+    { name, options, deadlineMs }: Call,
+    request: EngineRequest & { readonly kind: Kind },
+  ): Promise<EngineResponses[Kind]> {
+    const timeoutMs = timeLeftMs(deadlineMs, this.#clock.nowMs());
+    const response = await this.#requester.call<Kind>(request, { timeoutMs, signal: options.signal });
+    if (response instanceof KvorumError) throw callError(response, request, name);
+    return response;
+  }
+
+  async #change(call: Call, changes: readonly AccessChange[]): Promise<AccessVersion> {
+    changes.forEach(checkAccessChange);
+    const { ifVersion } = call.options;
+    const operation: ChangeAccessOperation = {
+      kind: 'changeAccess',
+      changes,
+      ...(ifVersion === undefined ? {} : { ifVersion }),
+    };
+    const bytes = changeAccessCodec.size(operation);
+    if (bytes > kvLimits.transactionBytesMax) {
+      const message = `${call.name}: the changes have ${bytes} bytes, and the limit is ${kvLimits.transactionBytesMax}; change fewer roles at a time`;
+      throw new KvorumError('TOO_LARGE', message);
+    }
+    const { code, count: version } = await this.#send<'write'>(call, { kind: 'write', operation });
+    if (code === 'CONFLICT') throw conflict(call, ifVersion, version);
+    return { version };
+  }
+
+  /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
+  async #list(call: Call, sections: readonly EngineListAccess['section'][], user?: string): Promise<Listing> {
+    for (;;) {
+      const pages: AccessPage[] = [];
+      for (const section of sections) {
+        let page: AccessPage | undefined;
+        do {
+          const after = page?.users.at(-1)?.name ?? page?.roles.at(-1)?.name ?? page?.tokens.at(-1)?.id;
+          page = await this.#send<'listAccess'>(call, {
+            kind: 'listAccess',
+            section,
+            after,
+            user,
+            ...readAt(0),
+          });
+          pages.push(page);
+        } while (page.more);
+      }
+      const { version = 0, isEnabled = false } = pages[0] ?? {};
+      if (sections.includes('tokens') || pages.every((page) => page.version === version)) {
+        const users = pages.flatMap((page) => page.users);
+        const roles = pages.flatMap((page) => page.roles);
+        return { version, isEnabled, users, roles, tokens: pages.flatMap((page) => page.tokens) };
+      }
+      if (this.#clock.nowMs() >= call.deadlineMs) {
+        throw new KvorumError(
+          'TIMEOUT',
+          `${call.name}: the access table changed during every attempt to read it; retry`,
+        );
+      }
+    }
+  }
+
+  #hash(password: unknown): Promise<ByteString> {
+    return hashPassword(given.passwordOf(password), this.#clock.randomBytes(saltBytes));
+  }
+}
+
+function publicRoleOf({ name, grants, verbs }: Role): AccessRole {
+  return { name, grants: grants.map(given.publicGrantOf), verbs };
+}
+
+function expiryOf({ expiresMs }: { readonly expiresMs: number }): number | undefined {
+  return expiresMs === 0 ? undefined : expiresMs;
+}
+
+function spanOf(question: AccessQuestion): KeySpan {
+  const { right } = question;
+  if (right === 'backup' || right === 'operate') return { start: '', end: undefined };
+  if (right !== 'read' && right !== 'write') {
+    throw check.invalid(
+      `right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`,
+    );
+  }
+  const { form, start, end } = given.selectionOf(question, 'the question');
+  if (form === 'range') return { start, end };
+  return { start, end: form === 'key' ? `${start}\0` : prefixEnd(start) };
+}
+
+function conflict({ name }: Call, expected: number | undefined, version: number): KvorumError {
+  const message = `${name}: the access table is at version ${version}, not ${expected}; nothing was changed, so read it again`;
+  return new KvorumError('CONFLICT', message, { details: { operation: name, version } });
+}

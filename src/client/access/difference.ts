@@ -1,0 +1,66 @@
+// Computes the changes that turn one set of users and roles into another, for `kv.access.replace`.
+
+import { AccessWriter } from '../../kv/access/encoding.js';
+import { rootRole, type AccessChange, type Role, type User } from '../../kv/access/model.js';
+import * as check from '../arguments.js';
+import { listOf, objectOf, roleOf, userOf } from './arguments.js';
+import type { AccessDefinitions } from './types.js';
+
+export interface Definitions {
+  readonly users: readonly Omit<User, 'passwordHash'>[];
+  readonly roles: readonly Role[];
+}
+
+/** Also accepts the other fields of a table that was read, and ignores them. */
+export function definitionsOf(definitions: AccessDefinitions): Definitions {
+  const given = objectOf(definitions, ['users', 'roles', 'version', 'isEnabled'], 'the table');
+  if (given.users === undefined || given.roles === undefined) {
+    throw check.invalid(
+      'the table must have both users and roles; to remove all of one kind, give an empty array',
+    );
+  }
+  const roles = listOf(given.roles, 'roles').map(roleOf);
+  const users = listOf(given.users, 'users').map((user) =>
+    userOf(objectOf(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')),
+  );
+  const roleNames = uniqueNames(roles, 'role').add(rootRole);
+  uniqueNames(users, 'user');
+  for (const user of users) {
+    const missing = user.roles.find((role) => !roleNames.has(role));
+    if (missing === undefined) continue;
+    throw check.invalid(`the user "${user.name}" has the role "${missing}", which is not in the table`);
+  }
+  return { users, roles };
+}
+
+/** Removals come first, so that the changes fit a table that is at its limits. */
+export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
+  const users = differenceOf(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
+  const roles = differenceOf(before.roles, after.roles, (role) => new AccessWriter().role(role).bytes);
+  return [
+    ...users.removed.map((name) => ({ kind: 'removeUser', name }) as const),
+    ...roles.removed.map((name) => ({ kind: 'removeRole', name }) as const),
+    ...roles.changed.map((role) => ({ kind: 'putRole', ...role }) as const),
+    ...users.changed.map((user) => ({ kind: 'putUser', ...user }) as const),
+  ];
+}
+
+function differenceOf<Item extends { readonly name: string }>(
+  before: readonly Item[],
+  after: readonly Item[],
+  encode: (item: Item) => string,
+): { removed: string[]; changed: Item[] } {
+  const encoded = new Map(before.map((item) => [item.name, encode(item)]));
+  const changed = after.filter((item) => encoded.get(item.name) !== encode(item));
+  for (const { name } of after) encoded.delete(name);
+  return { removed: [...encoded.keys()], changed };
+}
+
+function uniqueNames(items: readonly { readonly name: string }[], what: 'user' | 'role'): Set<string> {
+  const names = new Set<string>();
+  for (const { name } of items) {
+    if (names.has(name)) throw check.invalid(`the table lists the ${what} "${name}" twice`);
+    names.add(name);
+  }
+  return names;
+}

@@ -1,0 +1,244 @@
+// The binary encoding of users, roles, tokens and access changes, shared by log entries, store records and
+// backups. These bytes are persistent. Numbers are little-endian, and each value has one encoding.
+//
+//   name:    u8 length, bytes          bound:  u16 length, bytes
+//   user:    name, u16 count, role names, one u64 per limit (0: absent)
+//   hash:    u8 0, or u8 1 and the password hash
+//   role:    name, u8 verb bits, u8 count, grants
+//   grant:   u8 form, u8 bits (1 read, 2 write, 4 has an end), bound, and the end if it has one
+//   token:   id (16), user name, SHA-256 (32), u64 createdMs, u64 expiresMs, u8 isLogin, note as a name
+//   change:  u8 number, then its fields
+
+import { assertNever } from '../../base/assert.js';
+import type { ByteString } from '../../base/bytes.js';
+import { namesByCode } from '../../base/enum-codes.js';
+import { KvorumError } from '../../base/errors.js';
+import {
+  accessLimits,
+  userLimitNames,
+  type AccessChange,
+  type Grant,
+  type Role,
+  type Token,
+  type User,
+  type Verb,
+} from './model.js';
+import { checkAccessChange, checkRole, checkToken, checkUser } from './validation.js';
+
+const changeNumbers: Readonly<Record<AccessChange['kind'], number>> = {
+  enable: 0,
+  disable: 1,
+  putUser: 2,
+  removeUser: 3,
+  setPassword: 4,
+  putRole: 5,
+  removeRole: 6,
+  createToken: 7,
+  revokeToken: 8,
+  logout: 9,
+};
+const changeKinds = namesByCode(changeNumbers);
+const grantForms: readonly Grant['form'][] = ['key', 'prefix', 'range'];
+/** A verb's bit is 2 to the power of its position. */
+const verbs: readonly Verb[] = ['backup', 'operate'];
+
+/** Collects the fields of valid values. */
+export class AccessWriter {
+  private readonly parts: ByteString[] = [];
+
+  get bytes(): ByteString {
+    return this.parts.join('');
+  }
+
+  uint(value: number, width: 1 | 2 | 8): this {
+    let text = '';
+    for (let left = value; text.length < width; left = Math.floor(left / 256)) {
+      text += String.fromCharCode(left % 256);
+    }
+    return this.fixed(text);
+  }
+
+  fixed(bytes: ByteString): this {
+    this.parts.push(bytes);
+    return this;
+  }
+
+  user({ name, roles, limits }: Omit<User, 'passwordHash'>): this {
+    this.sized(name, 1).uint(roles.length, 2);
+    for (const role of roles) this.sized(role, 1);
+    for (const limit of userLimitNames) this.uint(limits[limit] ?? 0, 8);
+    return this;
+  }
+
+  passwordHash(hash: ByteString | undefined): this {
+    return hash === undefined ? this.uint(0, 1) : this.uint(1, 1).fixed(hash);
+  }
+
+  role(role: Role): this {
+    const verbBits = verbs.reduce((bits, verb, at) => bits + (role.verbs.includes(verb) ? 2 ** at : 0), 0);
+    this.sized(role.name, 1).uint(verbBits, 1).uint(role.grants.length, 1);
+    for (const { form, start, end, read, write } of role.grants) {
+      const bits = (read ? 1 : 0) | (write ? 2 : 0) | (end === undefined ? 0 : 4);
+      this.uint(grantForms.indexOf(form), 1).uint(bits, 1).sized(start, 2);
+      if (end !== undefined) this.sized(end, 2);
+    }
+    return this;
+  }
+
+  token({ id, user, sha256, createdMs, expiresMs, isLogin, note }: Token): this {
+    this.fixed(id).sized(user, 1).fixed(sha256).uint(createdMs, 8).uint(expiresMs, 8);
+    return this.uint(isLogin ? 1 : 0, 1).sized(Buffer.from(note).toString('latin1'), 1);
+  }
+
+  change(change: AccessChange): this {
+    this.uint(changeNumbers[change.kind], 1);
+    switch (change.kind) {
+      case 'enable':
+      case 'disable':
+        return this;
+      case 'putUser':
+        return this.user(change);
+      case 'removeUser':
+      case 'removeRole':
+        return this.sized(change.name, 1);
+      case 'setPassword':
+        return this.sized(change.name, 1).passwordHash(change.passwordHash);
+      case 'putRole':
+        return this.role(change);
+      case 'createToken':
+        return this.token(change.token);
+      case 'revokeToken':
+      case 'logout':
+        return this.fixed(change.id);
+      default:
+        return assertNever(change);
+    }
+  }
+
+  private sized(bytes: ByteString, lengthWidth: 1 | 2): this {
+    return this.uint(bytes.length, lengthWidth).fixed(bytes);
+  }
+}
+
+/** Reads and validates values. Throws `PROTOCOL` for malformed bytes and `INVALID_ARGUMENT` for invalid values. */
+export class AccessReader {
+  /** The offset of the next field. */
+  at: number;
+  private readonly bytes: Buffer;
+  private readonly end: number;
+
+  constructor(bytes: Buffer, at: number, end: number) {
+    this.bytes = bytes;
+    this.at = at;
+    this.end = end;
+  }
+
+  uint(width: 1 | 2 | 8, max: number = Number.MAX_SAFE_INTEGER): number {
+    const first = this.take(width);
+    let value = 0;
+    for (let at = first + width - 1; at >= first; at--) value = value * 256 + (this.bytes[at] as number);
+    return value <= max ? value : malformed(`the number at byte ${first} is above ${max}`);
+  }
+
+  fixed(length: number): ByteString {
+    return this.bytes.toString('latin1', this.take(length), this.at);
+  }
+
+  user(): Omit<User, 'passwordHash'> {
+    const name = this.sized(1);
+    const roles = Array.from({ length: this.uint(2) }, () => this.sized(1));
+    const limits: Record<string, number> = {};
+    for (const limit of userLimitNames) {
+      const value = this.uint(8);
+      if (value > 0) limits[limit] = value;
+    }
+    checkUser({ name, roles });
+    return { name, roles, limits };
+  }
+
+  passwordHash(): ByteString | undefined {
+    return this.uint(1, 1) === 0 ? undefined : this.fixed(accessLimits.passwordHashBytes);
+  }
+
+  role(): Role {
+    const name = this.sized(1);
+    const verbBits = this.uint(1, 2 ** verbs.length - 1);
+    const grants = Array.from({ length: this.uint(1) }, () => this.grant());
+    const role = { name, grants, verbs: verbs.filter((_, at) => (verbBits & (2 ** at)) !== 0) };
+    checkRole(role);
+    return role;
+  }
+
+  token(): Token {
+    const token = {
+      id: this.fixed(accessLimits.tokenIdDigits),
+      user: this.sized(1),
+      sha256: this.fixed(accessLimits.tokenHashBytes),
+      createdMs: this.uint(8),
+      expiresMs: this.uint(8),
+      isLogin: this.uint(1, 1) === 1,
+      note: this.note(),
+    };
+    checkToken(token);
+    return token;
+  }
+
+  change(): AccessChange {
+    const change = this.changeOf(changeKinds[this.uint(1, changeKinds.length - 1)] as AccessChange['kind']);
+    checkAccessChange(change);
+    return change;
+  }
+
+  private changeOf(kind: AccessChange['kind']): AccessChange {
+    switch (kind) {
+      case 'enable':
+      case 'disable':
+        return { kind };
+      case 'putUser':
+        return { kind, ...this.user() };
+      case 'removeUser':
+      case 'removeRole':
+        return { kind, name: this.sized(1) };
+      case 'setPassword':
+        return { kind, name: this.sized(1), passwordHash: this.passwordHash() };
+      case 'putRole':
+        return { kind, ...this.role() };
+      case 'createToken':
+        return { kind, token: this.token() };
+      case 'revokeToken':
+      case 'logout':
+        return { kind, id: this.fixed(accessLimits.tokenIdDigits) };
+      default:
+        return assertNever(kind);
+    }
+  }
+
+  private grant(): Grant {
+    const form = grantForms[this.uint(1, grantForms.length - 1)] as Grant['form'];
+    const bits = this.uint(1, 7);
+    const start = this.sized(2);
+    const end = (bits & 4) === 0 ? undefined : this.sized(2);
+    return { form, start, end, read: (bits & 1) !== 0, write: (bits & 2) !== 0 };
+  }
+
+  private note(): string {
+    const bytes = Buffer.from(this.sized(1), 'latin1');
+    const note = bytes.toString();
+    return bytes.equals(Buffer.from(note)) ? note : malformed('the note of a token is not UTF-8');
+  }
+
+  private sized(lengthWidth: 1 | 2): ByteString {
+    return this.fixed(this.uint(lengthWidth));
+  }
+
+  /** Returns the offset of the taken bytes. */
+  private take(length: number): number {
+    if (this.at + length > this.end) malformed('it ends too early');
+    this.at += length;
+    return this.at - length;
+  }
+}
+
+function malformed(what: string): never {
+  throw new KvorumError('PROTOCOL', `malformed access data: ${what}`);
+}

@@ -1,0 +1,78 @@
+// Turns grants into the key ranges that they cover, and merges those into sorted intervals.
+
+import { prefixEnd, type ByteString } from '../../base/bytes.js';
+import type { KeySpan } from '../commands.js';
+import type { Grant } from './model.js';
+
+/** Keys that kvorum itself writes. A grant covers them only if it begins with this prefix or covers all keys. */
+const reserved = { start: 'kvorum/', end: 'kvorum0' } as const;
+/** Keys are never empty, so a range that starts here has every key before its end. */
+const firstKey = '\0';
+
+/** The keys in which a user's retried HTTP requests are recorded. Every user may read and write its own. */
+export function ownRequestsOf(user: string): KeySpan {
+  return { start: `${reserved.start}requests/${user}/`, end: `${reserved.start}requests/${user}0` };
+}
+
+/** The ranges that a grant covers: none, one, or the two around the reserved keys. */
+export function spansOf(grant: Grant): KeySpan[] {
+  const end = grant.form === 'range' ? grant.end : endOf(grant);
+  const { start } = grant;
+  if (start <= firstKey && end === undefined) return [{ start: '', end }];
+  const whole = { start: start === firstKey ? '' : start, end };
+  if (start.startsWith(reserved.start) || !overlaps(whole, reserved)) return [whole];
+  const before = { start: whole.start, end: reserved.start };
+  return end === undefined || end > reserved.end ? [before, { start: reserved.end, end }] : [before];
+}
+
+export function overlaps(a: KeySpan, b: KeySpan): boolean {
+  return (b.end === undefined || a.start < b.end) && (a.end === undefined || b.start < a.end);
+}
+
+function endOf({ form, start }: Grant): ByteString | undefined {
+  return form === 'key' ? `${start}\0` : prefixEnd(start);
+}
+
+/** A union of key ranges. */
+export class Intervals {
+  /** Sorted. No interval overlaps or touches the next. */
+  private readonly starts: ByteString[] = [];
+  private readonly ends: (ByteString | undefined)[] = [];
+
+  /** Reorders `spans`. */
+  constructor(spans: KeySpan[]) {
+    const { starts, ends } = this;
+    spans.sort((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));
+    for (const { start, end } of spans) {
+      const lastEnd = ends.at(-1);
+      if (starts.length > 0 && lastEnd === undefined) break;
+      if (lastEnd === undefined || start > lastEnd) {
+        starts.push(start);
+        ends.push(end);
+      } else if (end === undefined || end > lastEnd) {
+        ends[ends.length - 1] = end;
+      }
+    }
+  }
+
+  get size(): number {
+    return this.starts.length;
+  }
+
+  /** Whether every key of the range lies in the union. That holds for a range without keys. */
+  covers({ start, end }: KeySpan): boolean {
+    const { starts } = this;
+    let low = 0;
+    let high = starts.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((starts[middle] as ByteString) <= start) low = middle + 1;
+      else high = middle;
+    }
+    if (low > 0) {
+      const coveredEnd = this.ends[low - 1];
+      if (coveredEnd === undefined || (end !== undefined && end <= coveredEnd)) return true;
+    }
+    return end !== undefined && (end <= start || end === firstKey);
+  }
+}

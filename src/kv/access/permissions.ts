@@ -1,0 +1,92 @@
+// What each user may do, compiled from its roles and cached. The cache never affects a result.
+
+import type { KeySpan, PrincipalName } from '../commands.js';
+import { Intervals, ownRequestsOf, spansOf } from './intervals.js';
+import {
+  accessLimits,
+  rootRole,
+  userNameOf,
+  type AccessView,
+  type Role,
+  type User,
+  type Verb,
+} from './model.js';
+
+/** The union of a user's roles. */
+export interface UserPermissions {
+  readonly user: User;
+  readonly isRoot: boolean;
+  readonly verbs: ReadonlySet<Verb>;
+  readonly read: Intervals;
+  readonly write: Intervals;
+}
+
+interface Compiled extends UserPermissions {
+  /** The stored roles that it was compiled from. */
+  readonly roles: readonly Role[];
+  /** The last version of the table at which it was known to be current. */
+  version: number;
+}
+
+/** The cache is emptied when it holds this many intervals. */
+const cachedIntervalsMax = 2_000_000;
+
+export class Permissions {
+  private readonly table: AccessView;
+  private readonly cache = new Map<PrincipalName | undefined, Compiled>();
+  private cachedIntervals = 0;
+
+  constructor(table: AccessView) {
+    this.table = table;
+  }
+
+  /** `undefined` if the principal is not an existing user. */
+  of(principal: PrincipalName | undefined): UserPermissions | undefined {
+    const { version } = this.table.state;
+    const cached = this.cache.get(principal);
+    if (cached?.version === version) return cached;
+    const user = this.table.users.get(userNameOf(principal) ?? '');
+    // Items are immutable, so a change to another user or role costs no compilation.
+    const isCurrent =
+      cached !== undefined &&
+      cached.user === user &&
+      cached.roles.every((role) => this.table.roles.get(role.name) === role);
+    if (isCurrent) {
+      cached.version = version;
+      return cached;
+    }
+    if (cached !== undefined) this.cachedIntervals -= cached.read.size + cached.write.size;
+    this.cache.delete(principal);
+    return user === undefined ? undefined : this.remember(principal, this.compile(user));
+  }
+
+  /** `user` must be in the table. */
+  ofUser(user: User): UserPermissions {
+    // The cache is keyed by principal, and this is the shortest one that stands for the user.
+    return this.of(`/user/${user.name}`) ?? this.compile(user);
+  }
+
+  private compile(user: User): Compiled {
+    const roles = user.roles.flatMap((name) => this.table.roles.get(name) ?? []);
+    const isRoot = user.roles.includes(rootRole);
+    const intervalsOf = (right: 'read' | 'write'): Intervals => {
+      const granted = (role: Role): KeySpan[] => role.grants.filter((grant) => grant[right]).flatMap(spansOf);
+      return new Intervals(
+        isRoot ? [{ start: '', end: undefined }] : [ownRequestsOf(user.name), ...roles.flatMap(granted)],
+      );
+    };
+    const verbs = new Set(roles.flatMap((role) => role.verbs));
+    const { version } = this.table.state;
+    return { user, isRoot, verbs, read: intervalsOf('read'), write: intervalsOf('write'), roles, version };
+  }
+
+  private remember(principal: PrincipalName | undefined, compiled: Compiled): Compiled {
+    if (this.cachedIntervals >= cachedIntervalsMax || this.cache.size >= 2 * accessLimits.usersMax) {
+      this.cache.clear();
+      this.cachedIntervals = 0;
+    }
+    this.cache.set(principal, compiled);
+    this.cachedIntervals += compiled.read.size + compiled.write.size;
+    return compiled;
+  }
+}

@@ -1,0 +1,34 @@
+// The operation that changes users, roles, tokens and the switch. It writes no key, so it has no revision. On
+// success and on a conflict, the result's `count` is the version of the table.
+
+import { packRejection, userNameOf, type AccessRejection } from '../../access/model.js';
+import type { CachedResult, ChangeAccessOperation } from '../../commands.js';
+import type { OperationRule } from '../rule.js';
+import { AccessEdit } from './edit.js';
+
+export const changeAccess: OperationRule<ChangeAccessOperation> = {
+  // The table is bounded, and rights must be revocable while the disk is full.
+  growsStore: () => false,
+  endsSession: false,
+  cachesResult: true,
+
+  touches() {
+    // This operation touches no key.
+  },
+
+  apply({ change, tables: { access } }, context, { changes, ifVersion }) {
+    const { version } = access.state;
+    if (ifVersion !== undefined && ifVersion !== version) return change.result('CONFLICT', version);
+    const reject = (rejection: AccessRejection, position: number): CachedResult => {
+      access.rollBack();
+      return change.result('INVALID_ARGUMENT', packRejection(rejection, position));
+    };
+    const edit = new AccessEdit(access, userNameOf(context.principal), context.wallTimeMs);
+    for (const [position, one] of changes.entries()) {
+      const rejection = edit.apply(one);
+      if (rejection !== undefined) return reject(rejection, position);
+    }
+    const rejection = edit.finish(context.effects);
+    return rejection === undefined ? change.result('OK', access.state.version) : reject(rejection, 0);
+  },
+};

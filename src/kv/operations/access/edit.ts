@@ -1,0 +1,195 @@
+// The rules for changing the access table. One edit holds the changes of one command, which take effect
+// together or not at all. Every change that may take a right away must raise `accessRevision`, or a write that
+// was authorized before it could be applied after it.
+
+import { assertNever } from '../../../base/assert.js';
+import type { Hash64 } from '../../../base/hash.js';
+import {
+  accessLimits,
+  isExpired,
+  rootRole,
+  type AccessChange,
+  type AccessRejection,
+  type Grant,
+  type Role,
+  type Token,
+  type User,
+} from '../../access/model.js';
+import type { AccessTable } from '../../tables/access.js';
+
+type Verdict = AccessRejection | undefined;
+
+export class AccessEdit {
+  private readonly table: AccessTable;
+  /** The user that sent the command. */
+  private readonly sender: string | undefined;
+  private readonly wallTimeMs: number;
+  private isEnabled: boolean;
+  private changesDefinitions = false;
+  private takesAway = false;
+
+  constructor(table: AccessTable, sender: string | undefined, wallTimeMs: number) {
+    this.table = table;
+    this.sender = sender;
+    this.wallTimeMs = wallTimeMs;
+    this.isEnabled = table.state.isEnabled;
+  }
+
+  /** After a rejection, the table must be rolled back. */
+  apply(change: AccessChange): Verdict {
+    switch (change.kind) {
+      case 'enable':
+        return this.enable();
+      case 'disable':
+        this.changesDefinitions ||= this.isEnabled;
+        this.isEnabled = false;
+        return undefined;
+      case 'putUser':
+        return this.putUser(change);
+      case 'removeUser':
+        return this.removeUser(change.name);
+      case 'setPassword':
+        return this.setPassword(change);
+      case 'putRole':
+        return this.putRole(change);
+      case 'removeRole':
+        return this.removeRole(change.name);
+      case 'createToken':
+        return this.addToken(change.token);
+      case 'revokeToken':
+        return this.table.tokens.has(change.id) ? this.revoke([change]) : 'unknownToken';
+      case 'logout': {
+        const token = this.table.tokens.get(change.id);
+        return token?.isLogin === true && token.user === this.sender ? this.revoke([token]) : 'unknownToken';
+      }
+      default:
+        return assertNever(change);
+    }
+  }
+
+  /** Checks the table as a whole, and commits the changes unless it returns a rejection. */
+  finish(effects: Hash64): Verdict {
+    const { table, isEnabled, changesDefinitions, takesAway } = this;
+    if (changesDefinitions) {
+      if (table.definitionBytes > accessLimits.tableBytesMax) return 'tableFull';
+      if (isEnabled && ![...table.users.values()].some(isRoot)) return 'lastRoot';
+    }
+    if (changesDefinitions || takesAway) {
+      const version = table.state.version + (changesDefinitions ? 1 : 0);
+      const accessRevision = table.state.accessRevision + (takesAway ? 1 : 0);
+      table.put({ kind: 'state', state: { isEnabled, version, accessRevision } });
+    }
+    table.commit(effects);
+    return undefined;
+  }
+
+  /** Adds a token, and makes space for it by removing expired tokens and the user's oldest login. */
+  addToken(token: Token): Verdict {
+    const { table } = this;
+    if (!table.users.has(token.user)) return 'unknownUser';
+    if (table.tokens.has(token.id)) return 'tokenExists';
+    const isFull = table.tokens.size >= accessLimits.tokensMax;
+    // Two clocks must agree that a token has expired, so one that runs ahead removes no valid token.
+    const nowMs = Math.min(token.createdMs, this.wallTimeMs);
+    const candidates = isFull ? [...table.tokens.values()] : table.tokensOf(token.user);
+    for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);
+    if (token.isLogin) {
+      const logins = this.loginsOf(token.user);
+      if (logins.length >= accessLimits.userLoginsMax) this.revoke([logins.reduce(older)]);
+    }
+    if (table.tokens.size >= accessLimits.tokensMax) return 'tooManyTokens';
+    table.put({ kind: 'token', token });
+    return undefined;
+  }
+
+  /** The sender must be root already, so that enabling cannot lock everyone out. */
+  private enable(): Verdict {
+    if (this.isEnabled) return undefined;
+    if (!isRoot(this.table.users.get(this.sender ?? ''))) return 'senderNotRoot';
+    this.isEnabled = true;
+    this.changesDefinitions = true;
+    this.takesAway = true;
+    return undefined;
+  }
+
+  private putUser({ name, roles, limits }: Omit<User, 'passwordHash'>): Verdict {
+    const { table } = this;
+    const before = table.users.get(name);
+    if (before === undefined && table.users.size >= accessLimits.usersMax) return 'tooManyUsers';
+    if (roles.some((role) => role !== rootRole && !table.roles.has(role))) return 'unknownRole';
+    const kept = new Set(roles);
+    this.takesAway ||= before?.roles.some((role) => !kept.has(role)) === true;
+    this.changesDefinitions = true;
+    table.put({ kind: 'user', user: { name, roles, limits, passwordHash: before?.passwordHash } });
+    return undefined;
+  }
+
+  private removeUser(name: string): Verdict {
+    if (!this.table.users.has(name)) return 'unknownUser';
+    this.table.remove('user', name);
+    this.changesDefinitions = true;
+    this.takesAway = true;
+    return this.revoke(this.table.tokensOf(name));
+  }
+
+  private setPassword({ name, passwordHash }: Pick<User, 'name' | 'passwordHash'>): Verdict {
+    const user = this.table.users.get(name);
+    if (user === undefined) return 'unknownUser';
+    this.table.put({ kind: 'user', user: { ...user, passwordHash } });
+    this.changesDefinitions = true;
+    return this.revoke(this.loginsOf(name));
+  }
+
+  private putRole({ name, grants, verbs }: Role): Verdict {
+    const { table } = this;
+    const before = table.roles.get(name);
+    if (before === undefined && table.roles.size >= accessLimits.rolesMax) return 'tooManyRoles';
+    const role = { name, grants, verbs };
+    this.takesAway ||= before !== undefined && !keepsRights(before, role);
+    this.changesDefinitions = true;
+    table.put({ kind: 'role', role });
+    return undefined;
+  }
+
+  private removeRole(name: string): Verdict {
+    const { table } = this;
+    if (!table.roles.has(name)) return 'unknownRole';
+    table.remove('role', name);
+    for (const user of [...table.users.values()].filter(({ roles }) => roles.includes(name))) {
+      table.put({ kind: 'user', user: { ...user, roles: user.roles.filter((role) => role !== name) } });
+      this.takesAway = true;
+    }
+    this.changesDefinitions = true;
+    return undefined;
+  }
+
+  private revoke(tokens: readonly Pick<Token, 'id'>[]): undefined {
+    for (const { id } of tokens) this.table.remove('token', id);
+    this.takesAway ||= tokens.length > 0;
+    return undefined;
+  }
+
+  private loginsOf(user: string): Token[] {
+    return this.table.tokensOf(user).filter(({ isLogin }) => isLogin);
+  }
+}
+
+function isRoot(user: User | undefined): boolean {
+  return user?.roles.includes(rootRole) === true;
+}
+
+/** The id breaks ties, so the choice does not depend on the order of the tokens. */
+function older(a: Token, b: Token): Token {
+  if (a.createdMs !== b.createdMs) return a.createdMs < b.createdMs ? a : b;
+  return a.id < b.id ? a : b;
+}
+
+/** Whether `after` repeats every grant and verb of `before`. A false negative only costs a reauthorization. */
+function keepsRights(before: Role, after: Role): boolean {
+  const isKept = (old: Grant): boolean =>
+    after.grants.some(
+      ({ form, start, end, read, write }) =>
+        form === old.form && start === old.start && end === old.end && read >= old.read && write >= old.write,
+    );
+  return before.grants.every(isKept) && before.verbs.every((verb) => after.verbs.includes(verb));
+}

@@ -1,0 +1,16 @@
+// The command that adds a login token after the leader has verified a password. It names the hash that was
+// checked, so a login that races with a password change fails.
+
+import type { LoginCommand } from '../../commands.js';
+import type { LeaderCommandRule } from '../rule.js';
+import { AccessEdit } from './edit.js';
+
+export const login: LeaderCommandRule<LoginCommand> = {
+  apply({ change, tables: { access } }, { effects, wallTimeMs }, { token, passwordHash }) {
+    if (access.users.get(token.user)?.passwordHash !== passwordHash) return change.result('DENIED', 0);
+    const edit = new AccessEdit(access, token.user, wallTimeMs);
+    if ((edit.addToken(token) ?? edit.finish(effects)) === undefined) return change.result('OK', 0);
+    access.rollBack();
+    return change.result('TOO_LARGE', 0);
+  },
+};

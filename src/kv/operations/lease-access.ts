@@ -1,0 +1,43 @@
+// Who may attach keys to a lease or revoke it while access control is on. A lease without an owner then belongs
+// to `anonymous`. A shared lease needs write access to all its keys, because ending it deletes them.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Intervals } from '../access/intervals.js';
+import type { ApplyContext } from '../apply-context.js';
+import type { LeaseId, PrincipalName } from '../commands.js';
+import type { Tables } from '../tables/index.js';
+import type { Lease, LeaseTable } from '../tables/leases.js';
+import { mayUse, sharedOwner } from '../tables/owner.js';
+
+/** The lease table as the keys of one command are attached through it. */
+export function attachmentsOf({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
+  if (!access.state.isEnabled) return leases;
+  const allowed = new Set<LeaseId>();
+  return {
+    checkAttach: (id, key, principal, others) => {
+      const lease = leases.get(id);
+      if (lease !== undefined && !allowed.has(id)) {
+        if (!controls(access, lease, principal)) return 'DENIED';
+        allowed.add(id);
+      }
+      return leases.checkAttach(id, key, principal, others);
+    },
+  };
+}
+
+export function mayRevoke({ access }: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
+  if (!access.state.isEnabled) return mayUse(lease.owner, principal);
+  return isRoot || controls(access, lease, principal);
+}
+
+export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteString>): boolean {
+  if (granted === undefined) return false;
+  if (granted.covers({ start: '', end: undefined })) return true;
+  for (const key of keys) if (!granted.covers({ start: key, end: `${key}\0` })) return false;
+  return true;
+}
+
+function controls(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
+  if (lease.owner !== sharedOwner) return lease.owner === principal;
+  return coversKeys(access.permissions.of(principal)?.write, lease.keys);
+}

@@ -1,0 +1,98 @@
+// The store records of the access table. Each holds one item in the encoding of access/encoding.ts, followed
+// by a checksum:
+//   A/r<name>   a role
+//   A/s         the switch and the counters
+//   A/t<id>     a token
+//   A/u<name>   a user and its password hash
+
+import { assertNever } from '../../base/assert.js';
+import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { AccessReader, AccessWriter } from '../access/encoding.js';
+import type { AccessState, Role, Token, User } from '../access/model.js';
+import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
+import type { RecordKind } from './record-kind.js';
+import { accessPrefix, checksumError, corrupt } from './schema.js';
+
+export type AccessItem =
+  | { readonly kind: 'role'; readonly role: Role }
+  | { readonly kind: 'state'; readonly state: AccessState }
+  | { readonly kind: 'token'; readonly token: Token }
+  | { readonly kind: 'user'; readonly user: User };
+
+const letters = { role: 'r', state: 's', token: 't', user: 'u' } as const;
+
+/** `name` is the name of a user or role, or the id of a token. */
+export function accessKey(kind: AccessItem['kind'], name = ''): ByteString {
+  return accessPrefix + letters[kind] + name;
+}
+
+export function keyOfItem(item: AccessItem): ByteString {
+  switch (item.kind) {
+    case 'role':
+      return accessKey('role', item.role.name);
+    case 'state':
+      return accessKey('state');
+    case 'token':
+      return accessKey('token', item.token.id);
+    case 'user':
+      return accessKey('user', item.user.name);
+    default:
+      return assertNever(item);
+  }
+}
+
+function write(into: AccessWriter, item: AccessItem): AccessWriter {
+  switch (item.kind) {
+    case 'role':
+      return into.role(item.role);
+    case 'state': {
+      const { isEnabled, version, accessRevision } = item.state;
+      into.uint(isEnabled ? 1 : 0, 1);
+      return into.uint(version, 8).uint(accessRevision, 8);
+    }
+    case 'token':
+      return into.token(item.token);
+    case 'user':
+      return into.user(item.user).passwordHash(item.user.passwordHash);
+    default:
+      return assertNever(item);
+  }
+}
+
+function read(from: AccessReader, letter: string | undefined): AccessItem | undefined {
+  if (letter === letters.role) return { kind: 'role', role: from.role() };
+  if (letter === letters.token) return { kind: 'token', token: from.token() };
+  if (letter === letters.user) {
+    return { kind: 'user', user: { ...from.user(), passwordHash: from.passwordHash() } };
+  }
+  if (letter !== letters.state) return undefined;
+  const isEnabled = from.uint(1, 1) === 1;
+  return { kind: 'state', state: { isEnabled, version: from.uint(8), accessRevision: from.uint(8) } };
+}
+
+/** Throws CORRUPT. */
+function decodeItem(storeKey: ByteString, record: Uint8Array): AccessItem {
+  if (!hasValidChecksum(record)) throw checksumError(storeKey);
+  const end = record.length - checksumBytes;
+  const from = new AccessReader(asBuffer(record), 0, end);
+  let item: AccessItem | undefined;
+  try {
+    item = read(from, storeKey[accessPrefix.length]);
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    throw corrupt(storeKey, `cannot be decoded: ${error.message}`);
+  }
+  if (item !== undefined && from.at === end && keyOfItem(item) === storeKey) return item;
+  throw corrupt(storeKey, 'does not hold the access item that its key names');
+}
+
+export const accessRecord: RecordKind<AccessItem> = {
+  keys: accessPrefix,
+  inSnapshot: 'table',
+  encode: (item) => {
+    const { bytes } = write(new AccessWriter(), item);
+    return writeChecksum(Buffer.from(bytes + '\0'.repeat(checksumBytes), 'latin1'));
+  },
+  decode: decodeItem,
+};

@@ -1,0 +1,180 @@
+// The access table: users, roles, tokens and the switch. It stores items and undoes a failed command; the
+// rules for changing them are in operations/access. Items are immutable, so a reader may keep one and compare
+// it by identity. The order of the maps differs between replicas, so no result may depend on it.
+
+import { assertNever } from '../../base/assert.js';
+import type { ByteString } from '../../base/bytes.js';
+import type { Hash64 } from '../../base/hash.js';
+import {
+  userNameOf,
+  type AccessState,
+  type AccessView,
+  type Role,
+  type Token,
+  type User,
+} from '../access/model.js';
+import { Permissions } from '../access/permissions.js';
+import { kvLimits, type PrincipalName } from '../commands.js';
+import { accessKey, accessRecord, keyOfItem, type AccessItem } from '../records/access-record.js';
+import { ContentHash } from '../state-hash.js';
+import type { StoreOperation } from '../store.js';
+import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
+
+interface Stored {
+  readonly item: AccessItem;
+  readonly recordBytes: number;
+  readonly hash: readonly [high: number, low: number];
+}
+
+/** The state of a table that was never changed. It has no record. */
+const initialState: AccessState = { isEnabled: false, version: 0, accessRevision: 0 };
+
+/** The share of the cluster's sessions and leases that a user gets unless its limits say otherwise. */
+const defaultShares = { sessions: kvLimits.sessionsMax / 4, leases: kvLimits.leasesMax / 4 } as const;
+
+export class AccessTable implements ReplicatedTable, AccessView {
+  readonly hash = new ContentHash();
+  /** Tokens expire by the wall clock, so nodes check that when a token is used. */
+  readonly nextDeadlineMs = undefined;
+  state = initialState;
+  readonly users = new Map<string, User>();
+  readonly roles = new Map<string, Role>();
+  readonly tokens = new Map<string, Token>();
+  readonly permissions: Permissions = new Permissions(this);
+  /** The encoded size of all users and roles. */
+  definitionBytes = 0;
+  flushBytes = 0;
+  private readonly tokensByUser = new Map<string, Set<Token>>();
+  private readonly items = new Map<ByteString, Stored>();
+  /** For each item that the current command changed, the item before the command. */
+  private readonly beforeCommand = new Map<ByteString, Stored | undefined>();
+  /** For each item that changed since the last flush, the item in the store. */
+  private readonly beforeFlush = new Map<ByteString, Stored | undefined>();
+
+  get size(): number {
+    return this.users.size;
+  }
+
+  tokensOf(user: string): Token[] {
+    return [...(this.tokensByUser.get(user) ?? [])];
+  }
+
+  /** How many sessions or leases the principal may hold. There is no share while access control is off. */
+  shareOf(principal: PrincipalName | undefined, what: keyof typeof defaultShares): number {
+    if (!this.state.isEnabled) return Infinity;
+    return this.users.get(userNameOf(principal) ?? '')?.limits[what] ?? defaultShares[what];
+  }
+
+  /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
+  put(item: AccessItem): void {
+    const key = keyOfItem(item);
+    this.change(key, storedOf(key, item, accessRecord.encode(item)));
+  }
+
+  /** As `put`. */
+  remove(kind: 'user' | 'role' | 'token', name: string): void {
+    this.change(accessKey(kind, name), undefined);
+  }
+
+  /** Keeps the changes of the current command and adds them to `effects`. */
+  commit(effects: Hash64): void {
+    for (const key of [...this.beforeCommand.keys()].sort()) {
+      const now = this.items.get(key);
+      const [high, low] = now?.hash ?? [0, 0];
+      effects.text(key).number(high).number(low);
+      this.flushBytes += key.length + (now?.recordBytes ?? 0);
+      if (!this.beforeFlush.has(key)) this.beforeFlush.set(key, this.beforeCommand.get(key));
+    }
+    this.beforeCommand.clear();
+  }
+
+  /** Undoes the changes of the current command. */
+  rollBack(): void {
+    for (const [key, before] of this.beforeCommand) this.set(key, before);
+    this.beforeCommand.clear();
+  }
+
+  restore(storeKey: ByteString, record: Uint8Array): void {
+    const stored = storedOf(storeKey, accessRecord.decode(storeKey, record), record);
+    this.set(storeKey, stored);
+    this.hash.add(...stored.hash);
+  }
+
+  expire(): void {
+    // Expired tokens are removed when new ones are made.
+  }
+
+  takeOperations(operations: StoreOperation[]): void {
+    for (const [key, before] of this.beforeFlush) {
+      const now = this.items.get(key);
+      if (before !== undefined) this.hash.subtract(...before.hash);
+      if (now === undefined) {
+        operations.push({ type: 'delete', key });
+        continue;
+      }
+      this.hash.add(...now.hash);
+      operations.push({ type: 'put', key, value: accessRecord.encode(now.item) });
+    }
+    this.beforeFlush.clear();
+    this.flushBytes = 0;
+  }
+
+  private change(key: ByteString, stored: Stored | undefined): void {
+    if (!this.beforeCommand.has(key)) this.beforeCommand.set(key, this.items.get(key));
+    this.set(key, stored);
+  }
+
+  private set(key: ByteString, stored: Stored | undefined): void {
+    const before = this.items.get(key);
+    if (before !== undefined) this.index(before, false);
+    if (stored === undefined) {
+      this.items.delete(key);
+      return;
+    }
+    this.items.set(key, stored);
+    this.index(stored, true);
+  }
+
+  /** Adds an item to the public maps, or removes it from them. */
+  private index({ item, recordBytes }: Stored, isAdded: boolean): void {
+    switch (item.kind) {
+      case 'state':
+        this.state = isAdded ? item.state : initialState;
+        return;
+      case 'token':
+        this.indexToken(item.token, isAdded);
+        return;
+      case 'user':
+        setOrDelete(this.users, item.user.name, isAdded ? item.user : undefined);
+        break;
+      case 'role':
+        setOrDelete(this.roles, item.role.name, isAdded ? item.role : undefined);
+        break;
+      default:
+        assertNever(item);
+    }
+    this.definitionBytes += isAdded ? recordBytes : -recordBytes;
+  }
+
+  private indexToken(token: Token, isAdded: boolean): void {
+    const ofUser = this.tokensByUser.get(token.user) ?? new Set();
+    if (isAdded) ofUser.add(token);
+    else ofUser.delete(token);
+    setOrDelete(this.tokensByUser, token.user, ofUser.size > 0 ? ofUser : undefined);
+    setOrDelete(this.tokens, token.id, isAdded ? token : undefined);
+  }
+}
+
+function storedOf(key: ByteString, item: AccessItem, record: Uint8Array): Stored {
+  return { item, recordBytes: record.length, hash: hashTableRecord(key, record) };
+}
+
+function setOrDelete<T>(map: Map<string, T>, name: string, value: T | undefined): void {
+  if (value === undefined) map.delete(name);
+  else map.set(name, value);
+}
+
+export const accessTable: TableKind<AccessTable> = {
+  record: accessRecord,
+  create: () => new AccessTable(),
+};

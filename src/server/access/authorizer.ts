@@ -1,0 +1,123 @@
+// Authorizes requests by the newest table that this node has applied, and reports decisions to the observer.
+// It is synchronous and does not know whether that table is current (see confirmations.ts).
+
+import type { Clock } from '../../base/env.js';
+import { userNameOf, type AccessView } from '../../kv/access/model.js';
+import type { Permissions } from '../../kv/access/permissions.js';
+import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
+import { coversKeys } from '../../kv/operations/lease-access.js';
+import type { Lease } from '../../kv/tables/leases.js';
+import { mayUse, sharedOwner } from '../../kv/tables/owner.js';
+import { anonymous, type Caller, type Principal } from '../api/caller.js';
+import { badToken, hasValidToken, missingRight, unknownUser, type Refusal } from './refusals.js';
+import type { Rights } from './rights.js';
+
+/** Who made a request. */
+export type Requester = Pick<Caller, 'principal' | 'address'>;
+
+/** One decision. It holds no value, password or token secret. */
+export interface AccessDecision extends Requester {
+  /** The user that the principal acts as, whether it exists or not. For a login, the user that it names. */
+  readonly user: string | undefined;
+  readonly rights: Rights;
+  /**
+   * `allowed`: the request was passed on. `denied`: it was refused, or an open stream was ended. `applied`
+   * follows `allowed` on the leader when the state machine has run a write.
+   */
+  readonly outcome: 'allowed' | 'denied' | 'applied';
+  /** For `denied`. */
+  readonly refusal?: Refusal;
+  /** For `applied`. */
+  readonly result?: Pick<CommandResult, 'code' | 'revision'>;
+  /** For an applied access change: the kind of each change, and the user, role or token id that it names. */
+  readonly changes?: readonly { readonly kind: string; readonly name: string | undefined }[];
+}
+
+/**
+ * Receives every decision while access control is on, and logins, bad tokens and applied access changes at all
+ * times. It runs inside the node, so it must be fast and must neither throw nor call the node.
+ */
+export type AccessObserver = (decision: AccessDecision) => void;
+
+export interface AuthorizerOptions {
+  readonly table: AccessView & { readonly permissions: Permissions };
+  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly observe: AccessObserver | undefined;
+}
+
+export class Authorizer {
+  readonly table: AuthorizerOptions['table'];
+  readonly observe: AccessObserver | undefined;
+  private readonly wallMs: () => number;
+  /** The stamps of the current access revision, which all writes share. */
+  private stamps: readonly [user: Authorization, root: Authorization] | undefined;
+
+  constructor({ table, clock, observe }: AuthorizerOptions) {
+    this.table = table;
+    this.observe = observe;
+    this.wallMs = () => clock.wallMs();
+  }
+
+  /** Whether requests of this principal need a check. A token is checked even while access control is off. */
+  appliesTo(principal: Principal): boolean {
+    return this.table.state.isEnabled || principal.tokenId !== undefined;
+  }
+
+  hasValidToken(principal: Principal): boolean {
+    return hasValidToken(this.table, principal, this.wallMs);
+  }
+
+  refusalOf(principal: Principal, rights: Rights): Refusal | undefined {
+    if (!this.hasValidToken(principal)) return badToken;
+    if (!this.table.state.isEnabled || rights.privilege === 'anyone') return undefined;
+    const permissions = this.table.permissions.of(principal.name);
+    return permissions === undefined ? unknownUser(principal) : missingRight(permissions, rights);
+  }
+
+  /** The stamp for a write that was just authorized; `undefined` while access control is off. */
+  stampOf(principal: Principal): Authorization | undefined {
+    const { isEnabled, accessRevision } = this.table.state;
+    if (!isEnabled) return undefined;
+    if (this.stamps?.[0].accessRevision !== accessRevision) {
+      this.stamps = [
+        { accessRevision, isRoot: false },
+        { accessRevision, isRoot: true },
+      ];
+    }
+    return this.stamps[this.table.permissions.of(principal.name)?.isRoot === true ? 1 : 0];
+  }
+
+  /** The counterpart for reads of the rules in kv/operations/lease-access.ts. */
+  maySee(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
+    const name = principal === anonymous ? undefined : principal.name;
+    if (!this.table.state.isEnabled) return mayUse(owner, name);
+    const permissions = this.table.permissions.of(name);
+    if (owner === sharedOwner) return what === 'lease' || coversKeys(permissions?.read, keys);
+    return owner === name || permissions?.isRoot === true;
+  }
+
+  decided(requester: Requester, rights: Rights, refusal: Refusal | undefined): void {
+    if (this.observe === undefined) return;
+    if (refusal !== undefined) this.observe({ ...identityOf(requester), rights, outcome: 'denied', refusal });
+    else if (this.table.state.isEnabled)
+      this.observe({ ...identityOf(requester), rights, outcome: 'allowed' });
+  }
+
+  applied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
+    const decision = { ...identityOf(requester), rights, outcome: 'applied', result } as const;
+    if (operation.kind !== 'changeAccess') return this.observe?.(decision);
+    const changes = operation.changes.map((change) => {
+      const subject = change.kind === 'createToken' ? change.token : change;
+      const name = 'name' in subject ? subject.name : 'id' in subject ? subject.id : undefined;
+      return { kind: change.kind, name };
+    });
+    this.observe?.({ ...decision, changes });
+  }
+}
+
+function identityOf({
+  principal,
+  address,
+}: Requester): Pick<AccessDecision, 'principal' | 'address' | 'user'> {
+  return { principal, address, user: userNameOf(principal.name) };
+}

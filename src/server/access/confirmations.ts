@@ -1,0 +1,100 @@
+// Tracks whether this node's access table is current. A refusal is final only after a ReadIndex round, because
+// the missing right or token may be new. Permission for a stale read or a stream holds only while such rounds
+// keep succeeding, because a partitioned node would never learn of a revocation.
+
+import type { Clock, Millis, NodeTimers } from '../../base/env.js';
+import type { ReadBarrier } from '../replica/read-barrier.js';
+
+export interface ConfirmationsOptions {
+  readonly clock: Clock;
+  readonly timers: NodeTimers;
+  readonly readBarrier: Pick<ReadBarrier, 'await'>;
+  readonly electionTimeoutMs: Millis;
+}
+
+/** `isConfirmed`: the table includes every change that was committed before the wait began. */
+export type Confirmed = (isConfirmed: boolean) => void;
+
+interface Waiter {
+  readonly deadlineMs: Millis;
+  readonly bytes: number;
+  readonly done: Confirmed;
+  cancel(): void;
+}
+
+/** Limits on the requests that wait for a round. */
+const waitersMax = 16_384;
+const waitingBytesMax = 32 * 1_048_576;
+
+export class Confirmations {
+  /** How long a confirmation lasts, and the longest wait for one. */
+  readonly windowMs: Millis;
+  private readonly options: ConfirmationsOptions;
+  private readonly waiters = new Set<Waiter>();
+  private waitingBytes = 0;
+  /** The start of the newest round that is confirmed and applied. */
+  private confirmedAsOfMs = -Infinity;
+  private isRenewing = false;
+  private isHalted = false;
+
+  constructor(options: ConfirmationsOptions) {
+    this.options = options;
+    this.windowMs = 2 * options.electionTimeoutMs;
+  }
+
+  get isFresh(): boolean {
+    return this.ageMs <= this.windowMs;
+  }
+
+  /**
+   * Calls `done` once, never before this returns: after a round, or without a confirmation after `timeoutMs`,
+   * when too many requests wait, or when the replica halts. `bytes` is the memory that `done` holds.
+   */
+  await(timeoutMs: Millis, bytes: number, done: Confirmed): void {
+    const { clock, timers, readBarrier } = this.options;
+    if (this.isHalted || this.waiters.size >= waitersMax || this.waitingBytes + bytes > waitingBytesMax) {
+      timers.atTickEnd(() => done(false));
+      return;
+    }
+    const deadlineMs = clock.nowMs() + Math.min(timeoutMs, this.windowMs);
+    const waiter: Waiter = { deadlineMs, bytes, done, cancel: () => undefined };
+    this.waiters.add(waiter);
+    this.waitingBytes += bytes;
+    waiter.cancel = readBarrier.await((beganMs) => {
+      this.confirmedAsOfMs = Math.max(this.confirmedAsOfMs, beganMs);
+      this.finish(waiter, true);
+    });
+  }
+
+  /** Called once per heartbeat interval. With `keepsFresh`, starts a round well before the last one is too old. */
+  tick(keepsFresh: boolean): void {
+    const nowMs = this.options.clock.nowMs();
+    for (const waiter of this.waiters) if (waiter.deadlineMs <= nowMs) this.finish(waiter, false);
+    if (!keepsFresh || this.isRenewing || this.ageMs < this.windowMs / 8) return;
+    this.isRenewing = true;
+    this.options.readBarrier.await((beganMs) => {
+      this.isRenewing = false;
+      this.confirmedAsOfMs = Math.max(this.confirmedAsOfMs, beganMs);
+    });
+  }
+
+  halt(): void {
+    this.isHalted = true;
+    for (const waiter of this.waiters) this.finish(waiter, false);
+  }
+
+  private get ageMs(): Millis {
+    return this.options.clock.nowMs() - this.confirmedAsOfMs;
+  }
+
+  private finish(waiter: Waiter, isConfirmed: boolean): void {
+    if (!this.waiters.delete(waiter)) return;
+    this.waitingBytes -= waiter.bytes;
+    waiter.cancel();
+    // A round is confirmed during a step of the Raft core, and `done` may need to step it again.
+    this.options.timers.atTickEnd(() => waiter.done(isConfirmed && !this.isHalted));
+  }
+}
+
+export const unconfirmedMessage =
+  'this node cannot confirm with a majority that its access rules are current; try another node';

@@ -1,0 +1,206 @@
+// Access control on one replica. The dispatcher passes every request and stream through the gate, and nothing
+// reaches the services in another way. While access control is off, a request costs three comparisons.
+
+import type { Clock, Millis } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ClientCommand, CommandResult } from '../../kv/commands.js';
+import type { Lease } from '../../kv/tables/leases.js';
+import { decodeClientCommand } from '../../wire/commands/command-codec.js';
+import type { AccessChecks, AccessQuery, AccessQueryResponse, AllowedWrite } from '../api/access-checks.js';
+import { errorResponse, type Caller, type Principal } from '../api/caller.js';
+import type { RequestFrame, StreamOpening } from '../api/dispatcher.js';
+import type { StreamSource } from '../api/streams.js';
+import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
+import { Confirmations, unconfirmedMessage, type ConfirmationsOptions } from './confirmations.js';
+import { GuardedStreams } from './guarded-streams.js';
+import { accessResponse } from './queries.js';
+import type { Refusal } from './refusals.js';
+import { rightsOf, type Rights } from './rights.js';
+import { Tokens } from './tokens.js';
+
+export interface AccessGateOptions extends AuthorizerOptions, ConfirmationsOptions {
+  readonly clock: Clock;
+  /** The cluster name in the principals of tokens. */
+  readonly cluster: string;
+  /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
+  mayHaveMissedEnable(): boolean;
+  /** Passes an allowed request to the services. */
+  serve(caller: Caller, frame: RequestFrame, write: AllowedWrite | undefined): void;
+}
+
+/** The key that clients read to find a leader when they connect. */
+const probeKey = '\0';
+/** How often tokens in use are checked for expiry. */
+const expiryCheckMs = 250;
+
+export class AccessGate implements AccessChecks {
+  readonly authorizer: Authorizer;
+  readonly confirmations: Confirmations;
+  readonly tokens: Tokens;
+  private readonly options: AccessGateOptions;
+  private readonly streams: GuardedStreams;
+  /** The access revision by which connections and streams were last reviewed. */
+  private reviewedRevision: number;
+  private expiryCheckedMs = -Infinity;
+  /** The last tick at which access control was off. */
+  private openUntilMs: Millis;
+
+  constructor(options: AccessGateOptions) {
+    this.options = options;
+    const authorizer = (this.authorizer = new Authorizer(options));
+    const confirmations = (this.confirmations = new Confirmations(options));
+    this.tokens = new Tokens({ authorizer, confirmations, cluster: options.cluster });
+    const needsFreshTable = (): boolean => this.needsFreshTable;
+    this.streams = new GuardedStreams({ authorizer, confirmations, needsFreshTable });
+    this.reviewedRevision = this.accessRevision;
+    this.openUntilMs = options.clock.nowMs();
+  }
+
+  get accessRevision(): number {
+    return this.options.table.state.accessRevision;
+  }
+
+  /** Serves the request or responds with an error. */
+  request(caller: Caller, frame: RequestFrame): void {
+    if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
+    else this.options.serve(caller, frame, undefined);
+  }
+
+  /** Throws as `StreamTopic.open` does. */
+  openStream(opening: StreamOpening): StreamSource {
+    return this.streams.open(opening);
+  }
+
+  allows({ principal }: Caller, frame: RequestFrame): boolean {
+    const { authorizer } = this;
+    if (!authorizer.appliesTo(principal)) return true;
+    try {
+      return authorizer.refusalOf(principal, rightsOf(frame)) === undefined;
+    } catch (error) {
+      if (KvorumError.is(error)) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Authorizes something that is no request to the replica, such as reading metrics. `done` gets `DENIED`, with
+   * the `reason` of the refusal in its details, or `undefined`. It may be called before this returns.
+   */
+  authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
+    const decide = (): void => {
+      const refusal = this.authorizer.refusalOf(requester.principal, rights);
+      this.authorizer.decided(requester, rights, refusal);
+      done(refusal && new KvorumError('DENIED', refusal.message, { details: { reason: refusal.reason } }));
+    };
+    if (this.authorizer.refusalOf(requester.principal, rights) === undefined) decide();
+    else this.confirmations.await(Infinity, 0, decide);
+  }
+
+  writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
+    if (this.authorizer.observe === undefined) return;
+    if (command.authorization === undefined && command.operation.kind !== 'changeAccess') return;
+    this.authorizer.applied(caller, rightsOf(command), command, result);
+  }
+
+  maySee(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean {
+    return this.authorizer.maySee(principal, lease, what);
+  }
+
+  query(frame: AccessQuery, principal: Principal): AccessQueryResponse {
+    return accessResponse(this.options.table, frame, principal);
+  }
+
+  /** Called after entries were applied, and before any stream is given their changes. */
+  stateAdvanced(): void {
+    if (this.accessRevision === this.reviewedRevision) return;
+    this.reviewedRevision = this.accessRevision;
+    // Connections go first: a client that loses its connection resumes its streams with a fresh token.
+    this.tokens.reviewAll();
+    this.streams.review(false);
+  }
+
+  /** Called once per heartbeat interval. */
+  tick(): void {
+    const { table, clock } = this.options;
+    const nowMs = clock.nowMs();
+    this.confirmations.tick(table.state.isEnabled);
+    if (!table.state.isEnabled) this.openUntilMs = nowMs;
+    // The first round after `enable` needs time too.
+    const isOverdue = nowMs - this.openUntilMs > this.confirmations.windowMs;
+    if (isOverdue && !this.confirmations.isFresh) this.streams.endUnconfirmed();
+    if (table.tokens.size === 0 || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
+    this.expiryCheckedMs = nowMs;
+    this.tokens.reviewAll();
+    this.streams.review(true);
+  }
+
+  halt(): void {
+    this.confirmations.halt();
+  }
+
+  private get needsFreshTable(): boolean {
+    return this.options.table.state.isEnabled || this.options.mayHaveMissedEnable();
+  }
+
+  private check(caller: Caller, frame: RequestFrame, isConfirmed: boolean): void {
+    const { authorizer } = this;
+    let command: ClientCommand | undefined;
+    let rights: Rights;
+    try {
+      command = frame.kind === 'write' ? decodeClientCommand(frame.command) : undefined;
+      rights = rightsOf(command ?? frame);
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      return caller.respond(errorResponse(frame.requestId, error.code, error.message));
+    }
+    const refusal = authorizer.refusalOf(caller.principal, rights);
+    if (!isConfirmed && (refusal !== undefined || this.isTooStaleFor(frame))) {
+      this.confirmFirst(caller, frame);
+    } else if (refusal === undefined) {
+      authorizer.decided(caller, rights, undefined);
+      const write = command && { command, authorization: authorizer.stampOf(caller.principal) };
+      this.options.serve(caller, frame, write);
+    } else if (refusal.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
+      // No key is empty, so the probe reads as absent.
+      this.options.serve(caller, { ...frame, key: '' }, undefined);
+    } else {
+      this.deny(caller, frame, rights, refusal);
+    }
+  }
+
+  /** A linearizable read brings its own round, and is authorized again after it. */
+  private isTooStaleFor(frame: RequestFrame): boolean {
+    if (!('consistency' in frame)) return false;
+    const { kind } = frame.consistency;
+    if (kind === 'linearizable' || kind === 'leaderLease') return false;
+    return this.needsFreshTable && !this.confirmations.isFresh;
+  }
+
+  private confirmFirst(caller: Caller, frame: RequestFrame): void {
+    // Half of the timeout is left for another node.
+    this.confirmations.await(frame.timeoutMs / 2, bytesOf(frame), (isConfirmed) => {
+      if (caller.isGone || caller.isCancelled(frame.requestId)) {
+        return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
+      }
+      // No other node can report this node's status, so the local table has to decide about that.
+      if (isConfirmed || frame.kind === 'status') return this.check(caller, frame, true);
+      caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', unconfirmedMessage));
+    });
+  }
+
+  private deny(caller: Caller, { requestId }: RequestFrame, rights: Rights, refusal: Refusal): void {
+    this.authorizer.decided(caller, rights, refusal);
+    this.closeConnectionsOf(caller.principal);
+    caller.respond(errorResponse(requestId, 'DENIED', refusal.message));
+  }
+
+  /** A client whose token has just expired then retries with a fresh one, instead of failing the request. */
+  private closeConnectionsOf({ tokenId }: Principal): void {
+    if (tokenId !== undefined) this.tokens.review(tokenId);
+  }
+}
+
+function bytesOf(frame: RequestFrame): number {
+  if (frame.kind === 'write') return frame.command.length;
+  return frame.kind === 'readTransaction' ? frame.transaction.length : 0;
+}

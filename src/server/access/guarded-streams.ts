@@ -1,0 +1,115 @@
+// Authorizes streams when they open and for as long as they run. Every stream is tracked, even while access
+// control is off, because `enable` must end those that are no longer allowed.
+
+import { KvorumError } from '../../base/errors.js';
+import { isStorageFailure } from '../api/caller.js';
+import type { StreamOpening } from '../api/dispatcher.js';
+import type { StreamSource } from '../api/streams.js';
+import type { Authorizer } from './authorizer.js';
+import { unconfirmedMessage, type Confirmations } from './confirmations.js';
+import { rightsOf, type Rights } from './rights.js';
+
+export interface GuardedStreamsOptions {
+  readonly authorizer: Authorizer;
+  readonly confirmations: Confirmations;
+  /** Whether keys may be served only by a table that was confirmed recently. */
+  needsFreshTable(): boolean;
+}
+
+interface Guarded extends StreamOpening {
+  /** `undefined` until the stream is allowed. */
+  source: StreamSource | undefined;
+  /** Computed at the first check. */
+  rights: Rights | undefined;
+}
+
+export class GuardedStreams {
+  private readonly options: GuardedStreamsOptions;
+  private readonly streams = new Set<Guarded>();
+
+  constructor(options: GuardedStreamsOptions) {
+    this.options = options;
+  }
+
+  /** Throws for a malformed stream, and as its topic does. A refusal ends the stream later. */
+  open(opening: StreamOpening): StreamSource {
+    const stream: Guarded = { ...opening, source: undefined, rights: undefined };
+    if (this.isAllowedAtOnce(stream)) {
+      stream.source = stream.open();
+    } else {
+      const bytes = stream.argument.length;
+      this.options.confirmations.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+    }
+    this.streams.add(stream);
+    return {
+      next: () => stream.source?.next(),
+      close: () => {
+        this.streams.delete(stream);
+        stream.source?.close();
+      },
+    };
+  }
+
+  /** Ends the running streams that are no longer allowed; with `tokensOnly`, those whose token has ended. */
+  review(tokensOnly: boolean): void {
+    const { authorizer } = this.options;
+    for (const stream of this.streams) {
+      const { principal } = stream.caller;
+      if (stream.source === undefined || !authorizer.appliesTo(principal)) continue;
+      if (tokensOnly && authorizer.hasValidToken(principal)) continue;
+      const rights = rightsOfStream(stream);
+      const refusal = authorizer.refusalOf(principal, rights);
+      if (refusal === undefined) continue;
+      authorizer.decided(stream.caller, rights, refusal);
+      stream.out.end('DENIED', refusal.message);
+    }
+  }
+
+  /** Ends the running streams that carry keys. Their readers resume on another node. */
+  endUnconfirmed(): void {
+    for (const stream of this.streams) {
+      if (stream.source === undefined || !carriesKeys(rightsOfStream(stream))) continue;
+      stream.out.end('UNAVAILABLE', unconfirmedMessage);
+    }
+  }
+
+  private isAllowedAtOnce(stream: Guarded): boolean {
+    const { authorizer, confirmations, needsFreshTable } = this.options;
+    const { caller } = stream;
+    if (!authorizer.appliesTo(caller.principal) && !needsFreshTable()) return true;
+    const rights = rightsOfStream(stream);
+    if (authorizer.refusalOf(caller.principal, rights) !== undefined) return false;
+    if (carriesKeys(rights) && needsFreshTable() && !confirmations.isFresh) return false;
+    authorizer.decided(caller, rights, undefined);
+    return true;
+  }
+
+  private decide(stream: Guarded, isConfirmed: boolean): void {
+    const { authorizer } = this.options;
+    const { caller, out } = stream;
+    if (!this.streams.has(stream)) return;
+    if (!isConfirmed) return out.end('UNAVAILABLE', unconfirmedMessage);
+    const rights = rightsOfStream(stream);
+    const refusal = authorizer.refusalOf(caller.principal, rights);
+    authorizer.decided(caller, rights, refusal);
+    if (refusal !== undefined) return out.end('DENIED', refusal.message);
+    try {
+      const source = stream.open();
+      // The source may have ended the stream while it opened.
+      if (!this.streams.has(stream)) return source.close();
+      stream.source = source;
+      out.wake();
+    } catch (error) {
+      if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
+      out.end(error.code, error.message);
+    }
+  }
+}
+
+function rightsOfStream(stream: Guarded): Rights {
+  return (stream.rights ??= rightsOf(stream));
+}
+
+function carriesKeys({ keys, privilege }: Rights): boolean {
+  return keys.length > 0 || privilege === 'backup';
+}

@@ -1,0 +1,57 @@
+// Slows down password guessing. Failures count per address and user together, so guesses from one address do
+// not lock the user out elsewhere.
+
+import type { Clock, Millis } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+
+/** Failures in a row that cause no delay. Each further one doubles it. */
+const freeFailures = 4;
+const delayMsMin = 1_000;
+const delayMsMax = 60_000;
+const forgetAfterMs = 15 * 60_000;
+const entriesMax = 10_000;
+
+interface Failures {
+  readonly count: number;
+  readonly lastMs: Millis;
+}
+
+export class LoginBackOff {
+  private readonly clock: Pick<Clock, 'nowMs'>;
+  /** In the order of their last failure. */
+  private readonly failures = new Map<string, Failures>();
+
+  constructor(clock: Pick<Clock, 'nowMs'>) {
+    this.clock = clock;
+  }
+
+  /** `OVERLOADED` while the next attempt must wait, otherwise `undefined`. */
+  errorFor(address: string, user: string): KvorumError | undefined {
+    const found = this.failures.get(keyOf(address, user));
+    if (found === undefined || found.count <= freeFailures) return undefined;
+    const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - freeFailures - 1));
+    const leftMs = found.lastMs + delayMs - this.clock.nowMs();
+    if (leftMs <= 0) return undefined;
+    const message = `too many failed logins for this user from this address; retry in ${Math.ceil(leftMs / 1_000)} s`;
+    return new KvorumError('OVERLOADED', message);
+  }
+
+  failed(address: string, user: string): void {
+    const key = keyOf(address, user);
+    const lastMs = this.clock.nowMs();
+    const before = this.failures.get(key);
+    const count = before === undefined || lastMs - before.lastMs > forgetAfterMs ? 1 : before.count + 1;
+    this.failures.delete(key);
+    this.failures.set(key, { count, lastMs });
+    const [oldest = key] = this.failures.keys();
+    if (this.failures.size > entriesMax) this.failures.delete(oldest);
+  }
+
+  succeeded(address: string, user: string): void {
+    this.failures.delete(keyOf(address, user));
+  }
+}
+
+function keyOf(address: string, user: string): string {
+  return `${address} ${user}`;
+}

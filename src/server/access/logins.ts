@@ -1,0 +1,191 @@
+// Logins, on the leader: checks a password, then proposes the command that adds the token. Passwords are
+// hashed one at a time, because the log's syncs share the thread pool. An unknown user costs the same as a
+// wrong password and gets the same response.
+
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { isSameHash, saltOf } from '../../certificates/passwords.js';
+import { mintToken } from '../../certificates/tokens.js';
+import { accessLimits, type Token } from '../../kv/access/model.js';
+import type { CommandResult } from '../../kv/commands.js';
+import type { LogIndex, Term } from '../../raft/types.js';
+import type { LoginRequest } from '../../wire/clients/requests.js';
+import { encodeCommand } from '../../wire/commands/command-codec.js';
+import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
+import { errorResponse, type Caller } from '../api/caller.js';
+import { unsupported } from '../api/level-check.js';
+import type { ReplicaHandle } from '../replica/services.js';
+import { unconfirmedMessage } from './confirmations.js';
+import type { AccessGate } from './gate.js';
+import { LoginBackOff } from './login-back-off.js';
+import type { PasswordHasher } from './password-hashers.js';
+import { rightsOf } from './rights.js';
+
+interface Login {
+  readonly caller: Caller;
+  readonly frame: LoginRequest;
+  readonly address: string;
+  readonly deadlineMs: number;
+}
+
+interface Proposed extends Login {
+  readonly term: Term;
+  readonly token: Token;
+  readonly text: string;
+}
+
+/** Logins that wait for their turn, in all and from one remote address. */
+const waitingMax = 256;
+const addressWaitingMax = 64;
+
+const failedMessage = 'the login failed: the user name or the password is wrong';
+
+export class Logins {
+  private readonly replica: ReplicaHandle;
+  private readonly gate: AccessGate;
+  private readonly hasher: PasswordHasher;
+  private readonly backOff: LoginBackOff;
+  private readonly waiting: Login[] = [];
+  private isHashing = false;
+  private isHalted = false;
+  /** By log index. */
+  private readonly proposed = new Map<LogIndex, Proposed>();
+
+  constructor(replica: ReplicaHandle, gate: AccessGate, hasher: PasswordHasher) {
+    this.replica = replica;
+    this.gate = gate;
+    this.hasher = hasher;
+    this.backOff = new LoginBackOff(replica.context.env.clock);
+  }
+
+  request(caller: Caller, frame: LoginRequest): void {
+    const { address } = caller;
+    const deadlineMs = this.replica.context.env.clock.nowMs() + frame.timeoutMs;
+    const login = { caller, frame, address, deadlineMs };
+    if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
+    // The round makes sure that a new password, and a new format level, are applied here.
+    this.gate.confirmations.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
+      const error = isConfirmed
+        ? this.rejectionOf(login)
+        : new KvorumError('UNAVAILABLE', unconfirmedMessage);
+      if (error !== undefined) return fail(login, error);
+      this.waiting.push(login);
+      this.checkNext();
+    });
+  }
+
+  applied(index: LogIndex, term: Term, [result]: readonly CommandResult[]): void {
+    const login = this.proposed.size === 0 ? undefined : this.proposed.get(index);
+    if (login === undefined) return;
+    this.proposed.delete(index);
+    if (term !== login.term) return fail(login, this.replica.notLeader());
+    if (result?.code === 'DENIED') return this.deny(login);
+    if (result?.code !== 'OK') {
+      const message = `the cluster has reached its limit of ${accessLimits.tokensMax} tokens; revoke some`;
+      return fail(login, new KvorumError('TOO_LARGE', message));
+    }
+    const { caller, frame, address, text, token } = login;
+    const principal = { name: caller.principal.name, tokenId: token.id };
+    const rights = rightsOf(frame);
+    this.gate.authorizer.observe?.({
+      principal,
+      address,
+      user: frame.user,
+      rights,
+      outcome: 'applied',
+      result,
+    });
+    caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: text, expiresMs: token.expiresMs });
+  }
+
+  /** A token that is added after all is never shown, and expires. */
+  leadershipEnded(): void {
+    const logins = [...this.waiting.splice(0), ...this.proposed.values()];
+    this.proposed.clear();
+    for (const login of logins) fail(login, this.replica.notLeader());
+  }
+
+  halt(): void {
+    this.isHalted = true;
+  }
+
+  private rejectionOf({ address, frame }: Login): KvorumError | undefined {
+    const { formatLevel, software } = this.replica.context;
+    if (formatLevel < software.commandLevels.login) return unsupported('login');
+    const ofAddress = address === '' ? 0 : this.waiting.filter((other) => other.address === address).length;
+    if (this.waiting.length >= waitingMax || ofAddress >= addressWaitingMax) {
+      const message = `too many logins are waiting (the limit is ${waitingMax}, and ${addressWaitingMax} per address); retry later, and reuse tokens`;
+      return new KvorumError('OVERLOADED', message);
+    }
+    return this.backOff.errorFor(address, frame.user);
+  }
+
+  private checkNext(): void {
+    const { clock, timers } = this.replica.context.env;
+    while (!this.isHashing && !this.isHalted) {
+      const login = this.waiting.shift();
+      if (login === undefined) return;
+      const { caller, frame, address, deadlineMs } = login;
+      const isAbandoned = caller.isGone || caller.isCancelled(frame.requestId) || clock.nowMs() >= deadlineMs;
+      // The back-off is checked again, or guesses that were queued together would all be tried.
+      const error = isAbandoned
+        ? new KvorumError('OVERLOADED', 'the login did not get its turn in time; retry later')
+        : this.backOff.errorFor(address, frame.user);
+      if (error !== undefined) {
+        fail(login, error);
+        continue;
+      }
+      const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
+      this.isHashing = true;
+      this.hasher(frame.password, saltOf(stored), (hash) =>
+        timers.defer(() => this.hashed(login, stored, hash)),
+      );
+    }
+  }
+
+  private hashed(login: Login, stored: ByteString | undefined, hash: ByteString | undefined): void {
+    this.isHashing = false;
+    if (this.isHalted) return;
+    if (hash === undefined) fail(login, new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
+    else if (stored !== undefined && isSameHash(stored, hash)) this.propose(login, stored);
+    else this.deny(login);
+    this.checkNext();
+  }
+
+  private propose(login: Login, passwordHash: ByteString): void {
+    const { env, loop, formatLevel } = this.replica.context;
+    const { user } = login.frame;
+    this.backOff.succeeded(login.address, user);
+    if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
+    const { id, sha256, text } = mintToken(env.entropy);
+    const createdMs = Math.floor(env.clock.wallMs());
+    const expiresMs = createdMs + accessLimits.loginLifeMs;
+    const token = { id, user, sha256, createdMs, expiresMs, note: '', isLogin: true };
+    const command = encodeCommand({ kind: 'login', token, passwordHash });
+    const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, [command]);
+    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
+    if (result?.accepted === true)
+      this.proposed.set(result.firstIndex, { ...login, term: result.term, token, text });
+    else fail(login, new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry"));
+  }
+
+  private deny(login: Login): void {
+    const { caller, frame, address } = login;
+    const { authorizer } = this.gate;
+    this.backOff.failed(address, frame.user);
+    authorizer.observe?.({
+      principal: caller.principal,
+      address,
+      // A name that is no user may be a password that was typed into the wrong field.
+      user: authorizer.table.users.has(frame.user) ? frame.user : undefined,
+      rights: rightsOf(frame),
+      outcome: 'denied',
+      refusal: { reason: 'user', message: failedMessage },
+    });
+    fail(login, new KvorumError('DENIED', failedMessage));
+  }
+}
+
+function fail({ caller, frame }: Login, { code, message }: KvorumError): void {
+  caller.respond(errorResponse(frame.requestId, code, message));
+}

@@ -1,0 +1,19 @@
+// The two ways in which a node hashes the password of a login.
+
+import type { ByteString } from '../../base/bytes.js';
+import { hashPassword, hashPasswordSync } from '../../certificates/passwords.js';
+
+/** Calls `done` once, possibly before it returns, with the hash or with `undefined` if hashing failed. */
+export type PasswordHasher = (
+  password: Uint8Array,
+  salt: Uint8Array,
+  done: (hash: ByteString | undefined) => void,
+) => void;
+
+export const threadPoolHasher: PasswordHasher = (password, salt, done) => {
+  hashPassword(password, salt).then(done, () => done(undefined));
+};
+
+/** For the simulator, in which nothing may depend on real time. */
+export const blockingHasher: PasswordHasher = (password, salt, done) =>
+  done(hashPasswordSync(password, salt));

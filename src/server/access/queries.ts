@@ -1,0 +1,159 @@
+// Builds the responses that read the access table: its pages, `whoami` and `explain`.
+
+import { assertNever } from '../../base/assert.js';
+import { overlaps, ownRequestsOf, spansOf } from '../../kv/access/intervals.js';
+import { rootRole, userNameOf, type AccessView, type User } from '../../kv/access/model.js';
+import { explainedGrantsMax } from '../../wire/clients/access.js';
+import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
+import type { AccessExplanation, AccessPage, IdentityResponse } from '../../wire/clients/responses.js';
+import { wireLimits } from '../../wire/limits.js';
+import type { AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
+import type { Principal } from '../api/caller.js';
+import type { AuthorizerOptions } from './authorizer.js';
+import { describeSpan, missingRight } from './refusals.js';
+import type { Rights } from './rights.js';
+
+type Table = AuthorizerOptions['table'];
+
+/** The bytes that each encoded value counts for. A page then also stays within the limit on values. */
+const valueBytes = 32;
+
+export function accessResponse(table: Table, frame: AccessQuery, principal: Principal): AccessQueryResponse {
+  switch (frame.kind) {
+    case 'listAccess':
+      return pageOf(table, frame);
+    case 'explainAccess':
+      return { kind: 'accessExplained', requestId: frame.requestId, ...explain(table, frame, principal) };
+    case 'whoami':
+      return identityOf(table, frame, principal);
+    default:
+      return assertNever(frame);
+  }
+}
+
+function pageOf(table: AccessView, { requestId, section, after, user }: ListAccessRequest): AccessPage {
+  const { version, isEnabled } = table.state;
+  const empty = {
+    kind: 'accessPage',
+    requestId,
+    version,
+    isEnabled,
+    users: [],
+    roles: [],
+    tokens: [],
+  } as const;
+  switch (section) {
+    case 'users': {
+      const { items, more } = take(table.users, after, ({ roles }) => (12 + 3 * roles.length) * valueBytes);
+      const users = items.map(({ passwordHash, ...rest }) => ({
+        ...rest,
+        hasPassword: passwordHash !== undefined,
+      }));
+      return { ...empty, users, more };
+    }
+    case 'roles': {
+      const { items, more } = take(table.roles, after, ({ grants }) =>
+        grants.reduce(
+          (sum, { start, end = '' }) => sum + 5 * valueBytes + start.length + end.length,
+          8 * valueBytes,
+        ),
+      );
+      return { ...empty, roles: items, more };
+    }
+    case 'tokens': {
+      const ofUser =
+        user === undefined ? table.tokens : [...table.tokens].filter(([, one]) => one.user === user);
+      const { items, more } = take(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
+      const tokens = items.map(({ sha256: _sha256, ...rest }) => rest);
+      return { ...empty, tokens, more };
+    }
+    default:
+      return assertNever(section);
+  }
+}
+
+/** The items after the name `after`, in order: as many as fit a page, and at least one. */
+function take<T>(
+  byName: Iterable<readonly [string, T]>,
+  after: string | undefined,
+  bytesOf: (item: T) => number,
+): { items: T[]; more: boolean } {
+  const rest = [...byName].filter(([name]) => after === undefined || name > after);
+  rest.sort(([a], [b]) => (a < b ? -1 : 1));
+  const items: T[] = [];
+  let bytes = 0;
+  for (const [, item] of rest) {
+    bytes += bytesOf(item);
+    if (items.length > 0 && bytes > wireLimits.pageBytesMax) break;
+    items.push(item);
+  }
+  return { items, more: items.length < rest.length };
+}
+
+function identityOf(table: AccessView, { requestId }: WhoamiRequest, principal: Principal): IdentityResponse {
+  const { name, tokenId } = principal;
+  const user = userNameOf(name);
+  const found = table.users.get(user ?? '');
+  return {
+    kind: 'identity',
+    requestId,
+    isEnabled: table.state.isEnabled,
+    principal: name,
+    user,
+    exists: found !== undefined,
+    roles: found?.roles ?? [],
+    tokenId,
+    expiresMs: table.tokens.get(tokenId ?? '')?.expiresMs ?? 0,
+  };
+}
+
+type Explanation = Omit<AccessExplanation, 'kind' | 'requestId'>;
+
+/** Explains what the table decides while access control is on, even if it is off now. */
+function explain(table: Table, frame: ExplainAccessRequest, principal: Principal): Explanation {
+  const name = frame.user ?? userNameOf(principal.name) ?? principal.name;
+  const user = table.users.get(name);
+  const nothing = { roles: [], grants: [] };
+  if (user === undefined)
+    return { isAllowed: false, reason: `the user "${name}" does not exist`, ...nothing };
+  const { right, start, end } = frame;
+  const isOnKeys = right === 'read' || right === 'write';
+  const rights: Rights = isOnKeys
+    ? { operation: right, privilege: 'user', keys: [{ right, start, end }] }
+    : { operation: 'the request', privilege: right, keys: [] };
+  const refusal = missingRight(table.permissions.ofUser(user), rights);
+  if (refusal !== undefined) return { isAllowed: false, reason: refusal.message, ...nothing };
+  if (user.roles.includes(rootRole)) {
+    return {
+      isAllowed: true,
+      reason: `the role "${rootRole}" allows everything`,
+      roles: [rootRole],
+      grants: [],
+    };
+  }
+  if (isOnKeys) return explainGrants(table, user, frame, right);
+  const roles = user.roles.filter((role) => table.roles.get(role)?.verbs.includes(right));
+  return { isAllowed: true, reason: `the role "${roles[0]}" has the verb "${right}"`, roles, grants: [] };
+}
+
+function explainGrants(
+  table: AccessView,
+  user: User,
+  span: ExplainAccessRequest,
+  right: 'read' | 'write',
+): Explanation {
+  const all = user.roles.flatMap((role) =>
+    (table.roles.get(role)?.grants ?? [])
+      .filter((grant) => grant[right] && spansOf(grant).some((covered) => overlaps(covered, span)))
+      .map((grant) => ({ role, ...grant })),
+  );
+  const grants = all.slice(0, explainedGrantsMax);
+  const [first] = grants;
+  const [covered] = first === undefined ? [] : spansOf(first).filter((one) => overlaps(one, span));
+  const others = all.length > 1 ? `; ${all.length} grants apply in all` : '';
+  const reason =
+    first === undefined || covered === undefined
+      ? `no grant is needed for an empty range or for ${describeSpan(ownRequestsOf(user.name))}`
+      : `the role "${first.role}" grants ${right} access to ${describeSpan(covered)}${others}`;
+  return { isAllowed: true, reason, roles: [...new Set(all.map(({ role }) => role))], grants };
+}

@@ -1,0 +1,78 @@
+// Decides whether a principal has the rights that a request needs, by this node's table as it is now. A refusal
+// names the missing right and repeats only what the request said.
+
+import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
+import { visibleJson } from '../../base/text.js';
+import { anonymousUser, isExpired, userNameOf, type AccessView } from '../../kv/access/model.js';
+import type { UserPermissions } from '../../kv/access/permissions.js';
+import type { KeySpan } from '../../kv/commands.js';
+import type { Principal } from '../api/caller.js';
+import type { Rights } from './rights.js';
+
+export interface Refusal {
+  /** `token`: the token is unknown, revoked or expired. `user`: the principal is no user. `right`: it lacks one. */
+  readonly reason: 'token' | 'user' | 'right';
+  readonly message: string;
+}
+
+/** The same for every bad token, so that it reveals nothing about which tokens exist. */
+export const badToken: Refusal = {
+  reason: 'token',
+  message: 'the token is not valid (unknown, revoked or expired); log in again or create a new token',
+};
+
+const shownKeyBytesMax = 100;
+const decoder = new TextDecoder();
+
+/** Whether the principal's token, if it has one, is still valid. */
+export function hasValidToken(
+  table: AccessView,
+  { name, tokenId }: Principal,
+  wallMs: () => number,
+): boolean {
+  if (tokenId === undefined) return true;
+  const token = table.tokens.get(tokenId);
+  return token !== undefined && token.user === userNameOf(name) && !isExpired(token, wallMs());
+}
+
+/** The refusal for a principal that is no user. */
+export function unknownUser({ name }: Pick<Principal, 'name'>): Refusal {
+  const user = userNameOf(name);
+  const message =
+    user === anonymousUser
+      ? 'access control is on, and this client has no credentials; connect with a token or a client certificate'
+      : `access control is on, and ${user === undefined ? `${name} is not a user` : `the user "${user}" does not exist`}; a root user must create a user for this client`;
+  return { reason: 'user', message };
+}
+
+/** The first right that the user lacks, or `undefined` if it has them all. */
+export function missingRight(permissions: UserPermissions, rights: Rights): Refusal | undefined {
+  if (permissions.isRoot) return undefined;
+  const { privilege, operation } = rights;
+  if (privilege === 'root') return lacks(permissions, `the role "root", which ${operation} needs`);
+  if (privilege !== 'anyone' && privilege !== 'user' && !permissions.verbs.has(privilege)) {
+    return lacks(permissions, `the verb "${privilege}", which ${operation} needs`);
+  }
+  for (const needed of rights.keys) {
+    const granted = needed.right === 'read' ? permissions.read : permissions.write;
+    if (!granted.covers(needed))
+      return lacks(permissions, `${needed.right} access to ${describeSpan(needed)}`);
+  }
+  return undefined;
+}
+
+export function describeSpan({ start, end }: KeySpan): string {
+  if (end === undefined) return start === '' ? 'all keys' : `the keys from ${shown(start)} on`;
+  if (end === `${start}\0`) return `the key ${shown(start)}`;
+  if (end === prefixEnd(start)) return `the prefix ${shown(start)}`;
+  return `the range from ${shown(start)} to ${shown(end)}`;
+}
+
+function lacks({ user }: UserPermissions, what: string): Refusal {
+  return { reason: 'right', message: `the user "${user.name}" lacks ${what}; a root user can grant it` };
+}
+
+function shown(key: ByteString): string {
+  const text = decoder.decode(fromByteString(key.slice(0, shownKeyBytesMax)));
+  return visibleJson(JSON.stringify(key.length > shownKeyBytesMax ? `${text}…` : text));
+}

@@ -1,0 +1,170 @@
+// `rightsOf`: what a request or stream needs, whatever its protocol and whoever sends it. It depends only on
+// the request, so a transaction needs the rights of both branches. Anything that reveals a key's value or
+// metadata needs read, even as part of a write.
+
+import { assertNever } from '../../base/assert.js';
+import { prefixEnd, type ByteString } from '../../base/bytes.js';
+import type { Verb } from '../../kv/access/model.js';
+import type { ClientCommand, ClientOperation, KeySpan, TransactionStep } from '../../kv/commands.js';
+import { backupTopic } from '../../wire/clients/backups.js';
+import type { OpenStream } from '../../wire/clients/requests.js';
+import { scrubTopic } from '../../wire/clients/scrubs.js';
+import { decodeWatchRequest, watchTopic } from '../../wire/clients/watches.js';
+import { decodeClientCommand } from '../../wire/commands/command-codec.js';
+import { decodeTransaction } from '../../wire/commands/transactions.js';
+import type { RequestFrame } from '../api/dispatcher.js';
+
+/** A right on a range. A single key is the range that ends just after it. */
+export interface KeyRight extends KeySpan {
+  readonly right: 'read' | 'write';
+}
+
+/** `anyone` includes callers that are no user. `user` is any user that exists. */
+export type Privilege = 'anyone' | 'user' | Verb | 'root';
+
+export interface Rights {
+  /** The kind of frame or operation, or the topic of a stream. */
+  readonly operation: string;
+  readonly privilege: Privilege;
+  readonly keys: readonly KeyRight[];
+}
+
+type StreamRequest = Pick<OpenStream, 'kind' | 'topic' | 'argument'>;
+
+/** A write may be given as its frame or, to save decoding it twice, as its command. */
+export type AccessRequest = RequestFrame | StreamRequest | ClientCommand;
+
+const noKeys: readonly KeyRight[] = [];
+
+/** Throws a `KvorumError` for a malformed command, transaction or watch. */
+export function rightsOf(request: AccessRequest): Rights {
+  const operation = request.kind;
+  switch (request.kind) {
+    case 'client':
+      return rightsOfCommand(request);
+    case 'write':
+      return rightsOfCommand(decodeClientCommand(request.command));
+    case 'openStream':
+      return rightsOfStream(request);
+    case 'get':
+    case 'history':
+      return { operation, privilege: 'user', keys: [onKey('read', request.key)] };
+    case 'range':
+    case 'count':
+    case 'changes':
+      return { operation, privilege: 'user', keys: [onSpan('read', request)] };
+    case 'readTransaction':
+      return { operation, privilege: 'user', keys: addStep([], decodeTransaction(request.transaction)) };
+    // These name no keys, except those of a lease that the caller may use.
+    case 'status':
+    case 'members':
+    case 'revisionAt':
+    case 'leases':
+    case 'leaseKeys':
+    case 'whoami':
+      return { operation, privilege: 'user', keys: noKeys };
+    case 'explainAccess':
+      return { operation, privilege: request.user === undefined ? 'user' : 'root', keys: noKeys };
+    case 'listAccess':
+      return { operation, privilege: 'root', keys: noKeys };
+    case 'raiseFormat':
+    case 'changeMember':
+      return { operation, privilege: 'operate', keys: noKeys };
+    // These carry their own proof.
+    case 'join':
+    case 'login':
+      return { operation, privilege: 'anyone', keys: noKeys };
+    default:
+      return assertNever(request);
+  }
+}
+
+function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
+  if (operation === watchTopic) {
+    const keys = decodeWatchRequest(argument).ranges.map((range) => onSpan('read', range));
+    return { operation, privilege: 'user', keys };
+  }
+  if (operation === backupTopic) return { operation, privilege: 'backup', keys: noKeys };
+  // A topic is any text, so one without a rule is closed to all but root.
+  return { operation, privilege: operation === scrubTopic ? 'operate' : 'root', keys: noKeys };
+}
+
+function rightsOfCommand({ operation, guard }: ClientCommand): Rights {
+  const keys: KeyRight[] = [];
+  if (guard !== undefined) keys.push(onKey('read', guard.key));
+  return { operation: operation.kind, privilege: addOperation(keys, operation), keys };
+}
+
+/** Adds the operation's rights on keys, and returns the privilege that it needs. */
+function addOperation(keys: KeyRight[], operation: ClientOperation): Privilege {
+  switch (operation.kind) {
+    case 'put':
+    case 'delete':
+    case 'deleteRange':
+    case 'transaction':
+      addStep(keys, operation);
+      return 'user';
+    // The state machine checks who owns the session or lease.
+    case 'closeSession':
+    case 'grantLease':
+    case 'keepLeases':
+    case 'revokeLease':
+    case 'beginRevisions':
+      return 'user';
+    case 'compact':
+    case 'raiseRevision':
+      return 'operate';
+    case 'changeAccess': {
+      const { changes } = operation;
+      return changes.length === 1 && changes[0]?.kind === 'logout' ? 'user' : 'root';
+    }
+    default:
+      return assertNever(operation);
+  }
+}
+
+function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
+  switch (step.kind) {
+    case 'put':
+    case 'delete':
+      keys.push(onKey('write', step.key));
+      // A failed condition returns the entry.
+      if (step.condition !== undefined) keys.push(onKey('read', step.key));
+      break;
+    case 'mutate':
+      // The result holds the new value, so appending nothing would read any key.
+      keys.push(onKey('write', step.key), onKey('read', step.key));
+      break;
+    case 'putStamped':
+      keys.push({ right: 'write', start: step.prefix, end: prefixEnd(step.prefix) });
+      break;
+    case 'deleteRange':
+      keys.push(onSpan('write', step));
+      break;
+    case 'get':
+      keys.push(onKey('read', step.key));
+      break;
+    case 'range':
+      keys.push(onSpan('read', step));
+      break;
+    case 'readable':
+      break;
+    case 'transaction':
+      for (const { of } of step.compare)
+        keys.push(typeof of === 'string' ? onKey('read', of) : onSpan('read', of));
+      for (const inner of step.success) addStep(keys, inner);
+      for (const inner of step.failure) addStep(keys, inner);
+      break;
+    default:
+      assertNever(step);
+  }
+  return keys;
+}
+
+function onKey(right: KeyRight['right'], key: ByteString): KeyRight {
+  return { right, start: key, end: `${key}\0` };
+}
+
+function onSpan(right: KeyRight['right'], { start, end }: KeySpan): KeyRight {
+  return { right, start, end };
+}

@@ -1,0 +1,46 @@
+// A node's access control as other protocols use it. It outlives replicas, and responds with `UNAVAILABLE`
+// while there is none. A login is an ordinary request (`login`), because it needs the leader.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Principal } from '../api/caller.js';
+import { notRunningMessage } from '../api/dispatcher.js';
+import type { Contain } from '../error-boundary.js';
+import type { Requester } from './authorizer.js';
+import type { AccessGate } from './gate.js';
+import type { Rights } from './rights.js';
+import type { Authenticated } from './tokens.js';
+
+/** Callbacks run inside the node, possibly before the call returns. They must not throw. */
+export class AccessService {
+  private readonly gate: () => AccessGate | undefined;
+  private readonly contain: Contain;
+
+  constructor(gate: () => AccessGate | undefined, contain: Contain) {
+    this.gate = gate;
+    this.contain = contain;
+  }
+
+  /** As this node knows it; `undefined` without a replica. */
+  get isEnabled(): boolean | undefined {
+    return this.gate()?.authorizer.table.state.isEnabled;
+  }
+
+  /** `address` is the client's, and empty for this machine. */
+  authenticate(token: string, address: string, done: Authenticated): void {
+    const gate = this.gate();
+    if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
+    else this.contain(() => gate.tokens.authenticate(token, address, done));
+  }
+
+  /** See `AccessGate.authorize`. */
+  authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
+    const gate = this.gate();
+    if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
+    else this.contain(() => gate.authorize(requester, rights, done));
+  }
+
+  /** See `Tokens.hold`. It ends with the replica, as the holder's connections and streams do. */
+  hold(principal: Principal, ended: () => void): () => void {
+    return this.gate()?.tokens.hold(principal, ended) ?? (() => undefined);
+  }
+}

@@ -1,0 +1,78 @@
+// The fields of the frames that read the access table. None of them carries a password hash or a token hash.
+
+import {
+  accessLimits,
+  userLimitNames,
+  type Grant,
+  type Role,
+  type UserLimits,
+} from '../../kv/access/model.js';
+import {
+  arrayOf,
+  ascii,
+  boolean,
+  count,
+  enumOf,
+  hex,
+  listOf,
+  optional,
+  rangeBound,
+  row,
+  text,
+  type Field,
+  type ValuesOf,
+} from '../fields.js';
+
+/** The name of a user or role. */
+export const accessName: Field<string> = ascii(accessLimits.nameLengthMax);
+export const tokenId: Field<string> = hex(accessLimits.tokenIdDigits);
+export const roleNames: Field<readonly string[]> = arrayOf(accessName, accessLimits.userRolesMax);
+
+const grantFields = {
+  form: enumOf<Grant['form']>({ key: 0, prefix: 1, range: 2 }),
+  start: rangeBound,
+  end: optional(rangeBound),
+  read: boolean,
+  write: boolean,
+};
+
+/** The grants that one explanation lists. */
+export const explainedGrantsMax = 100;
+
+/** A grant, and the role that holds it. */
+export const roleGrant = row('grant', { role: accessName, ...grantFields });
+
+export const roleRow = row('role', {
+  name: accessName,
+  grants: listOf<Grant>(row('grant', grantFields), accessLimits.roleGrantsMax),
+  verbs: arrayOf(enumOf<Role['verbs'][number]>({ backup: 0, operate: 1 }), 2),
+});
+
+/** Leaves space for the limits of later versions, which this one ignores. */
+const limitValues = arrayOf(count, 64);
+
+/** One number per limit, where 0 means absent. */
+const userLimits: Field<UserLimits> = {
+  write: (limits) => limitValues.write(userLimitNames.map((name) => limits[name] ?? 0)),
+  read: (frame, position, name) => {
+    const values = limitValues.read(frame, position, name);
+    const entries = userLimitNames.map((limit, at) => [limit, values[at] ?? 0] as const);
+    return Object.fromEntries(entries.filter(([, value]) => value > 0));
+  },
+};
+
+const userFields = { name: accessName, roles: roleNames, hasPassword: boolean, limits: userLimits };
+export type UserSummary = ValuesOf<typeof userFields>;
+export const userRow = row('user', userFields);
+
+const tokenFields = {
+  id: tokenId,
+  user: accessName,
+  createdMs: count,
+  /** 0 if the token never expires. */
+  expiresMs: count,
+  note: text(accessLimits.noteBytesMax),
+  isLogin: boolean,
+};
+export type TokenSummary = ValuesOf<typeof tokenFields>;
+export const tokenRow = row('token', tokenFields);

@@ -1,0 +1,49 @@
+// Codecs for the access commands. The changes and the token use the encoding of kv/access/encoding.ts.
+//
+//   changeAccess:  flag 1: it has `ifVersion`. u16 count, the changes, then u64 ifVersion if flagged
+//   login:         the token, then the password hash
+
+import { writeByteString, type ByteString } from '../../base/bytes.js';
+import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
+import { accessLimits } from '../../kv/access/model.js';
+import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
+import { malformed, type Codec } from './layout.js';
+
+const hasVersion = 1;
+
+export const changeAccessCodec: Codec<ChangeAccessOperation> = {
+  number: 20,
+  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : hasVersion),
+  size: (operation) => changeAccessFields(operation).length,
+  write: (into, at, operation) => void writeByteString(into, at, changeAccessFields(operation)),
+  check: (bytes, at, end, flags) => {
+    if (flags > hasVersion) malformed(`a changeAccess has invalid flags ${flags}`);
+    const from = new AccessReader(bytes, at, end);
+    readChangeAccess(from, flags);
+    return from.at;
+  },
+  read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),
+};
+
+function changeAccessFields({ changes, ifVersion }: ChangeAccessOperation): ByteString {
+  const into = new AccessWriter().uint(changes.length, 2);
+  for (const change of changes) into.change(change);
+  return (ifVersion === undefined ? into : into.uint(ifVersion, 8)).bytes;
+}
+
+function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
+  const changes = Array.from({ length: from.uint(2, accessLimits.changesMax) }, () => from.change());
+  return { kind: 'changeAccess', changes, ...(flags === hasVersion ? { ifVersion: from.uint(8) } : {}) };
+}
+
+/** The bytes after the command number. */
+export function loginFields({ token, passwordHash }: LoginCommand): ByteString {
+  return new AccessWriter().token(token).fixed(passwordHash).bytes;
+}
+
+/** Reads and validates the fields of a login. */
+export function readLogin(from: AccessReader): LoginCommand {
+  const token = from.token();
+  if (!token.isLogin) malformed('a login must make a login token');
+  return { kind: 'login', token, passwordHash: from.fixed(accessLimits.passwordHashBytes) };
+}

@@ -1,0 +1,18 @@
+// Access checks for tests of single services, as in a cluster that has never used access control.
+
+import type { AccessChecks } from '../../src/server/api/access-checks.js';
+import { mayUse } from '../../src/kv/tables/owner.js';
+import { anonymous } from '../../src/server/api/caller.js';
+
+export function unexpected(): never {
+  throw new Error('access control is off in this test');
+}
+
+export const openAccess: AccessChecks = {
+  accessRevision: 0,
+  allows: () => true,
+  request: unexpected,
+  writeApplied: () => undefined,
+  maySee: (principal, { owner }) => mayUse(owner, principal === anonymous ? undefined : principal.name),
+  query: unexpected,
+};
