@@ -28,6 +28,8 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   readonly remote: Origin;
   /** The request whose response has not ended yet. */
   exchange: ApiExchange | undefined;
+  /** When its last response ended. */
+  idleSinceMs = 0;
   private readonly socket: Socket;
   private readonly options: ApiMountsOptions;
   private isAdmitted = false;
@@ -42,6 +44,12 @@ export class ApiConnection implements ApiCaller, BufferHolder {
 
   get heldBytes(): number {
     return this.socket.destroyed ? 0 : this.socket.writableLength + (this.exchange?.bodyBytes ?? 0);
+  }
+
+  /** Whether it has a client slot, and has not used it since `sinceMs`. */
+  isIdleClient(sinceMs: number): boolean {
+    const isBusy = this.exchange !== undefined || this.socket.writableLength > 0;
+    return this.isAdmitted && !isBusy && !this.socket.destroyed && this.idleSinceMs <= sinceMs;
   }
 
   admit(): void {
@@ -102,6 +110,15 @@ export class ApiMounts {
       connection.drop();
     }
     if (connection.exchange === exchange) connection.exchange = undefined;
+    connection.idleSinceMs = performance.now();
+  }
+
+  /** Closes one connection that keeps a client slot without using it, and returns its socket. */
+  evictIdle(): Socket | undefined {
+    const sinceMs = performance.now() - this.options.limits.apiEvictableAfterMs;
+    for (const [socket, connection] of this.open)
+      if (connection.isIdleClient(sinceMs)) return socket.destroy();
+    return undefined;
   }
 
   /** Asks all running requests to end, because the listener is closing. */

@@ -47,6 +47,8 @@ export interface TransportLimits {
   readonly httpHeadBytesMax: number;
   /** How long an HTTP connection may be idle between requests. Longer than the 60 s of common proxies. */
   readonly httpIdleTimeoutMs: number;
+  /** An API connection that has been idle for this long gives up its slot when the node has no free one. */
+  readonly apiEvictableAfterMs: number;
   /** The body of a request to a mounted API must complete, or grow by 64 KiB, within this time. */
   readonly apiBodyTimeoutMs: number;
   /** How long the response of a mounted API may stall because the caller is not reading it. */
@@ -74,6 +76,7 @@ export const defaultTransportLimits: TransportLimits = {
   httpBodyBytesMax: 64 * 1_024,
   httpHeadBytesMax: 32 * 1_024,
   httpIdleTimeoutMs: 65_000,
+  apiEvictableAfterMs: 10_000,
   apiBodyTimeoutMs: 10_000,
   apiStallTimeoutMs: 15_000,
 };

@@ -144,7 +144,12 @@ export class Listener {
 
   /** Gives an identified connection a slot. Returns the error if none is free. */
   admit(socket: Socket, kind: SlotKind): KvorumError | undefined {
-    const reason = this.admission.admit(this.tcpSocketOf(socket), kind);
+    let reason = this.admission.admit(this.tcpSocketOf(socket), kind);
+    const idle = reason === 'full' ? this.apis.evictIdle() : undefined;
+    if (idle !== undefined) {
+      this.admission.leave(this.tcpSocketOf(idle));
+      reason = this.admission.admit(this.tcpSocketOf(socket), kind);
+    }
     return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
   }
 

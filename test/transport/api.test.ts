@@ -48,7 +48,7 @@ describe('a mounted API', () => {
   });
 
   it('counts an admitted connection as a client, up to the limit', async () => {
-    const { node, send, url } = await start(echo, { clientsMax: 1 });
+    const { node, send, url } = await start(echo, { clientsMax: 1, apiEvictableAfterMs: 3_600_000 });
     const first = await send('GET /api HTTP/1.1');
     await until(() => first.text().includes(' 200 '), 'the first response');
     expect(node.network.strangers).toBe(0);
@@ -56,6 +56,21 @@ describe('a mounted API', () => {
     await until(() => second.text().endsWith('OVERLOADED'), 'the rejection');
     first.socket.destroy();
     await until(async () => (await fetch(`${url}/api`)).ok, 'the free slot');
+  });
+
+  it('gives the slot of an idle connection to a new client, but not that of a busy one', async () => {
+    const { seen, send, url } = await start(echo, {
+      clientsMax: 1,
+      apiEvictableAfterMs: 0,
+      apiBodyTimeoutMs: 3_600_000,
+    });
+    const first = await send('PUT /api HTTP/1.1\r\ncontent-length: 1');
+    await until(() => seen.length === 1, 'the first request');
+    expect(await (await fetch(`${url}/api`)).text()).toBe('OVERLOADED');
+    first.socket.write('x');
+    await until(() => first.text().endsWith('x'), 'the first response');
+    expect((await fetch(`${url}/api`)).status).toBe(200);
+    await until(first.isClosed, 'the eviction');
   });
 
   it('serves a request that offers an upgrade to HTTP/2', async () => {
