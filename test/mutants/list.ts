@@ -10,6 +10,7 @@ import { eventLogMutants } from './event-logs.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { gatewayMutants } from './gateway.js';
+import { httpMutants } from './http.js';
 import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...scrubMutants,
   ...recoveryMutants,
+  ...httpMutants,
   ...etcdStateMutants,
 ];
 
