@@ -22,6 +22,7 @@ const pieceBytes = 8_192;
 const sliceMs = 4;
 /** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
 const keepAliveMs = 30_000;
+const abandonedCheckMs = 500;
 
 export class Http2Connection implements BufferHolder {
   /** The bytes of the connection, beginning with the preface. */
@@ -33,6 +34,9 @@ export class Http2Connection implements BufferHolder {
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
   private readonly socket: Socket;
+  /** Counts the pieces delivered and the writes completed. */
+  private activity = 0;
+  private abandonedTimer: NodeJS.Timeout | undefined;
 
   constructor({ socket, identity, scheduler, admit }: Http2ConnectionOptions) {
     this.socket = socket;
@@ -52,6 +56,7 @@ export class Http2Connection implements BufferHolder {
       },
     });
     this.stream.on('resume', wake).on('error', drop).on('close', drop);
+    this.stream.on('pause', () => this.dropIfAbandoned());
   }
 
   get heldBytes(): number {
@@ -59,6 +64,7 @@ export class Http2Connection implements BufferHolder {
   }
 
   drop(): void {
+    clearTimeout(this.abandonedTimer);
     this.stream.destroy();
     this.socket.destroy();
   }
@@ -68,15 +74,36 @@ export class Http2Connection implements BufferHolder {
     const { stream } = this;
     if (stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0) return false;
     const piece = this.socket.read(Math.min(this.socket.readableLength, pieceBytes)) as Buffer | null;
-    if (piece !== null) stream.push(piece);
-    return piece !== null;
+    if (piece === null) return false;
+    this.activity++;
+    stream.push(piece);
+    return true;
+  }
+
+  /**
+   * After some protocol errors, and after too many resets, `node:http2` sends GOAWAY and stops reading, but
+   * neither closes the connection nor emits an event. Otherwise it pauses only while a write is pending.
+   */
+  private dropIfAbandoned(): void {
+    const { activity, stream } = this;
+    if (this.abandonedTimer !== undefined || stream.destroyed) return;
+    this.abandonedTimer = setTimeout(() => {
+      this.abandonedTimer = undefined;
+      if (!stream.isPaused()) return;
+      if (activity === this.activity && stream.writableLength === 0) this.drop();
+      else this.dropIfAbandoned();
+    }, abandonedCheckMs).unref();
   }
 
   private write(parts: { chunk: Buffer }[], done: () => void): void {
     const { socket } = this;
+    const written = (): void => {
+      this.activity++;
+      done();
+    };
     socket.cork();
     // A failed write also emits `error` on the socket, which drops the connection.
-    parts.forEach(({ chunk }, at) => socket.write(chunk, at === parts.length - 1 ? () => done() : undefined));
+    parts.forEach(({ chunk }, at) => socket.write(chunk, at === parts.length - 1 ? written : undefined));
     socket.uncork();
   }
 }

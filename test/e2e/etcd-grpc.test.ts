@@ -1,0 +1,241 @@
+// The gRPC server on real sockets, over scripted services: bad input ends only its own call or connection.
+
+import { once } from 'node:events';
+import {
+  connect,
+  constants,
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  type OutgoingHttpHeaders,
+} from 'node:http2';
+import { connect as connectTcp } from 'node:net';
+import { afterEach, expect, test } from 'vitest';
+import { etcdErrors } from '../../src/gateway/etcd/errors.js';
+import { encodeFrame, framePrefix } from '../../src/gateway/etcd/grpc/framing.js';
+import { GrpcServer, type grpcLimits } from '../../src/gateway/etcd/grpc/server.js';
+import {
+  PartedResponse,
+  type EtcdCall,
+  type EtcdServer,
+  type ResponseStream,
+} from '../../src/gateway/etcd/service.js';
+import { systemClock } from '../../src/server/platform.js';
+import type { TransportLimits } from '../../src/transport/limits.js';
+import { startNode, stopAll } from '../transport/harness.js';
+import { aWhile, until } from '../waiting.js';
+
+const put = '/etcdserverpb.KV/Put';
+const watch = '/etcdserverpb.Watch/Watch';
+const request = encodeFrame('PutRequest', { key: 'a' });
+const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
+const cleanups: (() => unknown)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0)) cleanup();
+  await stopAll();
+});
+
+interface Script {
+  readonly unary?: (call: EtcdCall) => Promise<unknown>;
+  readonly stream?: (call: EtcdCall, out: ResponseStream<unknown>) => Promise<void>;
+  readonly limits?: Partial<typeof grpcLimits>;
+  readonly transport?: Partial<TransportLimits>;
+}
+
+async function serve({
+  unary = () => Promise.resolve({}),
+  stream,
+  limits = {},
+  transport = {},
+}: Script = {}) {
+  const calls: EtcdCall[] = [];
+  const server = {
+    unary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
+    stream: (_name: string, _requests: unknown, call: EtcdCall, out: ResponseStream<unknown>) => (
+      calls.push(call),
+      stream?.(call, out)
+    ),
+  } as EtcdServer;
+  const grpc = new GrpcServer({
+    server,
+    clock: systemClock,
+    bufferedBytesMax: 2 ** 28,
+    limits: { prefaceTimeoutMs: 60_000, ...limits },
+  });
+  const node = await startNode({ limits: { httpTimeoutMs: 60_000, ...transport } });
+  node.network.serveHttp2((connection) => grpc.accept(connection));
+  cleanups.push(() => grpc.close());
+  const dial = (): ClientHttp2Session => {
+    const session = connect(`http://${node.address}`).on('error', () => undefined);
+    cleanups.push(() => session.destroy());
+    return session;
+  };
+  return { calls, dial, port: node.port };
+}
+
+function open(
+  session: ClientHttp2Session,
+  path: string,
+  headers: OutgoingHttpHeaders = {},
+): ClientHttp2Stream {
+  const all = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers };
+  return session.request(all).on('error', () => undefined);
+}
+
+/** The gRPC status, or else the HTTP status or the reset code. */
+function outcomeOf(stream: ClientHttp2Stream): Promise<string> {
+  return new Promise((resolve) => {
+    const onHeaders = (headers: OutgoingHttpHeaders): void => {
+      if (headers['grpc-status'] !== undefined)
+        resolve([headers['grpc-status'], headers['grpc-message'] ?? []].flat().join(' '));
+      else if (headers[':status'] !== 200) resolve(`HTTP ${String(headers[':status'])}`);
+    };
+    stream.on('response', onHeaders).on('trailers', onHeaders).resume();
+    stream.on('close', () => resolve(`reset ${stream.rstCode}`));
+  });
+}
+
+const call = (session: ClientHttp2Session, body: Uint8Array, headers?: OutgoingHttpHeaders) =>
+  outcomeOf(open(session, put, headers).end(body));
+const cancelled = (running: EtcdCall): Promise<void> => once(running.signal, 'abort').then(() => undefined);
+
+test('a malformed call gets its status without being dispatched, and the connection stays usable', async () => {
+  const { dial, calls } = await serve();
+  const session = dial();
+  for (const [body, headers, status] of [
+    [Buffer.alloc(0), {}, /^13 .*exactly one/],
+    [Buffer.concat([request, request]), {}, /^13 .*exactly one/],
+    [request.subarray(0, 6), {}, /^13 .*within a message/],
+    [Buffer.from('00000000020aff', 'hex'), {}, /^13 .*cannot decode PutRequest/],
+    [Buffer.from('0100000000', 'hex'), {}, /^12 .*compress/],
+    [framePrefix(2 ** 32 - 1), {}, /^3 etcdserver: request is too large$/],
+    [
+      encodeFrame('PutRequest', { value: Buffer.alloc(1_600_000) }),
+      {},
+      /^3 etcdserver: request is too large$/,
+    ],
+    [request, { 'grpc-encoding': 'gzip' }, /^12 .*compress/],
+    [request, { 'grpc-timeout': 'soon' }, /^13 .*grpc-timeout/],
+    [request, { ':path': '/etcdserverpb.KV/RangeStream' }, /^12 unknown method/],
+    [request, { origin: 'https://example.com' }, /^7 .*Origin/],
+    [request, { 'content-type': 'text/plain' }, /^HTTP 415$/],
+    [request, { padding: 'x'.repeat(30_000) }, /^reset/],
+  ] as const) {
+    expect(await call(session, body, headers)).toMatch(status);
+  }
+  expect(calls).toEqual([]);
+  expect(await call(session, request, { token: 'secret', hasleader: 'true' })).toBe('0');
+  expect(calls).toMatchObject([{ token: 'secret', requiresLeader: true }]);
+});
+
+test('a call ends at its deadline, and its handler is cancelled', async () => {
+  const { dial, calls } = await serve({ stream: (running) => cancelled(running) });
+  expect(await outcomeOf(open(dial(), watch, { 'grpc-timeout': '20m' }))).toBe('4 context deadline exceeded');
+  expect(calls).toMatchObject([{ isCancelled: true }]);
+});
+
+test('a reset call counts until its work has ended, and only calls never dispatched are refused', async () => {
+  let finish: (response: object) => void = () => undefined;
+  const working = new Promise((resolve) => (finish = resolve));
+  const { dial, calls } = await serve({ unary: () => working, limits: { streamsMax: 4 } });
+  const session = dial();
+  const streams = Array.from({ length: 4 }, () => open(session, put).end(request));
+  await until(() => calls.length === 4, 'the calls');
+  for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+  await until(() => calls.every(({ isCancelled }) => isCancelled), 'the resets');
+  expect([await call(session, request), calls.length]).toEqual([
+    `reset ${constants.NGHTTP2_REFUSED_STREAM}`,
+    4,
+  ]);
+  finish({});
+  expect(await call(session, request)).toBe('0');
+});
+
+test('a stream whose requests are not being read is still cancelled by a reset or a lost connection', async () => {
+  const { dial, calls } = await serve({ stream: (running) => cancelled(running) });
+  const session = dial();
+  const streams = [open(session, watch), open(session, watch)];
+  for (const stream of streams) stream.write(Buffer.alloc(50_000));
+  await until(() => calls.length === 2, 'the calls');
+  await call(session, request);
+  streams[0]?.destroy();
+  await until(() => calls[0]?.isCancelled, 'the reset');
+  expect(calls[1]?.isCancelled).toBe(false);
+  session.destroy();
+  await until(() => calls[1]?.isCancelled, 'the lost connection');
+});
+
+test('a stream that is not read stops its handler, and continues when it is read', async () => {
+  let sent = 0;
+  const { dial } = await serve({
+    stream: async (_call, out) => {
+      for (; sent < 100; sent++) {
+        out.send({ cancel_reason: 'x'.repeat(50_000) });
+        await out.drained();
+      }
+      throw etcdErrors.stopped;
+    },
+  });
+  const stream = open(dial(), watch);
+  await until(() => sent > 0, 'the first responses');
+  await aWhile();
+  expect(sent).toBeLessThan(20);
+  expect([await outcomeOf(stream), sent]).toEqual(['14 etcdserver: server stopped', 100]);
+});
+
+test('unread responses count in the buffer budget, which closes the connection that holds them', async () => {
+  const unary = () => Promise.resolve({ prev_kv: { value: Buffer.alloc(1_000_000) } });
+  const { dial } = await serve({ unary, transport: { bufferedBytesMax: 8_000_000 } });
+  const [slow, other] = [dial(), dial()];
+  for (let count = 0; count < 20; count++) open(slow, put).end(request);
+  await until(() => slow.destroyed, 'the slow connection to be closed');
+  expect(await call(other, request)).toBe('0');
+});
+
+test('a response that fails after its first part is reset, and not with REFUSED_STREAM', async () => {
+  async function* parts(): AsyncGenerator<object> {
+    yield { header: {} };
+    await Promise.reject(etcdErrors.compacted);
+  }
+  const { dial } = await serve({ unary: () => Promise.resolve(new PartedResponse(100, parts())) });
+  expect(await call(dial(), request)).toBe(`reset ${constants.NGHTTP2_INTERNAL_ERROR}`);
+});
+
+test('a connection beyond the limit of clients is told so', async () => {
+  const { dial } = await serve({ transport: { clientsMax: 1 } });
+  expect(await call(dial(), request)).toBe('0');
+  expect(await call(dial(), request)).toBe('8 etcdserver: too many requests');
+});
+
+test('a connection that stalls in its preface, or sends noise after it, is closed', async () => {
+  const { port } = await serve({ limits: { prefaceTimeoutMs: 100 }, transport: { httpTimeoutMs: 100 } });
+  const settings = '\0\0\0\x04\0\0\0\0\0';
+  const inputs = [
+    '',
+    'PRI * HT',
+    preface,
+    `${preface.slice(0, 16)}noise, and more of it`,
+    `${preface}${settings}${'\xff'.repeat(50)}`,
+  ];
+  const closed = inputs.map((input) => {
+    const socket = connectTcp(port, '127.0.0.1').on('error', () => undefined);
+    socket.resume().write(input, 'latin1');
+    return new Promise((resolve) => socket.once('close', () => resolve(true)));
+  });
+  expect(await Promise.all(closed)).toEqual(inputs.map(() => true));
+});
+
+test('the protocol is recognised when its first bytes arrive one by one', async () => {
+  const { port } = await serve();
+  const firstReply = async (input: string): Promise<Buffer> => {
+    const socket = connectTcp({ port, host: '127.0.0.1', noDelay: true });
+    cleanups.push(() => socket.destroy());
+    const reply = once(socket, 'data');
+    for (const part of [input[0], input[1], input.slice(2)])
+      await aWhile(10).then(() => socket.write(part ?? ''));
+    return (await reply)[0] as Buffer;
+  };
+  // The fourth byte of an HTTP/2 frame is its type, and 4 is SETTINGS.
+  expect((await firstReply(preface))[3]).toBe(4);
+  expect((await firstReply('PUT /none HTTP/1.1\r\nhost: a\r\n\r\n')).toString()).toMatch(/^HTTP\/1.1 404/);
+});
