@@ -29,6 +29,7 @@ import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
 import { peerAuthenticationMutants } from './peer-authentication.js';
+import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
 import { watchMutants } from './watches.js';
 
@@ -61,6 +62,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...scrubMutants,
   ...recoveryMutants,
+  ...taskMutants,
   ...httpMutants,
   ...etcdStateMutants,
 ];
