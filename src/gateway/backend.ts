@@ -6,13 +6,15 @@ import type { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/client.js';
 import type { EngineRequest, EngineResponses } from '../client/engine/requests.js';
 import type { Revision } from '../kv/commands.js';
+import type { Requester } from '../server/access/authorizer.js';
+import type { Rights } from '../server/access/rights.js';
 import type { Principal } from '../server/api/caller.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import type { Member } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { WatchFrame, WatchRequest } from '../wire/clients/watches.js';
 
-export type { Principal, WatchRequest };
+export type { Principal, Requester, Rights, WatchRequest };
 
 /** Who makes a call, and for how long. */
 export interface Call {
@@ -53,7 +55,10 @@ type QueryKind =
   | 'revisionAt'
   | 'leases'
   | 'leaseKeys'
-  | 'members';
+  | 'members'
+  | 'listAccess'
+  | 'explainAccess'
+  | 'whoami';
 
 /** A read. Those that return a list return one page of at most `limit` items and about 1 MiB. */
 export type Query = {
@@ -106,6 +111,12 @@ export interface ClusterInfo {
   readonly members: readonly Member[];
 }
 
+export interface LoginResult {
+  readonly token: string;
+  /** Unix milliseconds. */
+  readonly expiresMs: number;
+}
+
 /** Adapters take time and randomness from here, so that the simulator can run them. */
 export interface BackendEnv {
   readonly clock: Clock;
@@ -146,6 +157,28 @@ export interface Backend {
    * the client, and must leave nothing running on it when its promise settles.
    */
   withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T>;
+
+  /**
+   * The principal of a bearer token. Rejects with `DENIED` for an unknown, revoked or expired token, which must
+   * never fall back to another identity. `address` is the client's, and empty for this machine.
+   */
+  authenticate(token: string, address: string): Promise<Principal>;
+
+  /**
+   * Exchanges a password for a token of one hour, through the leader. Rejects with the same `DENIED` for an
+   * unknown user and a wrong password, and with `OVERLOADED` after repeated failures from `address`.
+   */
+  login(user: string, password: string, address: string): Promise<LoginResult>;
+
+  /**
+   * Rejects with `DENIED` unless the requester has the rights; `details.reason` is `token`, `user` or `right`.
+   * Commands, queries and watches are authorized by the node. Call this before serving anything else, such as
+   * `cluster` or `status`, which need the privilege `user`.
+   */
+  authorize(requester: Requester, rights: Rights): Promise<void>;
+
+  /** Whether access control is on, as this node knows it; `undefined` while it is not a running member. */
+  isAccessEnabled(): boolean | undefined;
 
   /** Cheap enough for every request. `undefined` while the node is not a running member. */
   cluster(): ClusterInfo | undefined;

@@ -12,14 +12,18 @@ import type {
   Call,
   ClusterInfo,
   Command,
+  LoginResult,
   Principal,
   Query,
+  Requester,
   ResultOf,
+  Rights,
   WatchHandle,
   WatchReader,
   WatchRequest,
 } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
+import { Credentials } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
 import { PrincipalCallers } from './local-callers.js';
 import { Queries } from './queries.js';
@@ -36,10 +40,12 @@ export class Gateway implements Backend {
   private readonly callers: PrincipalCallers;
   private readonly queries: Queries;
   private readonly watches: Watches;
+  private readonly credentials: Credentials;
 
   constructor(context: GatewayContext) {
     this.env = context.env;
     this.context = context;
+    this.credentials = new Credentials(context);
     this.engines = new EnginePool(context);
     this.callers = new PrincipalCallers(context);
     this.queries = new Queries(context, this.callers);
@@ -96,6 +102,22 @@ export class Gateway implements Backend {
     }
   }
 
+  authenticate(token: string, address: string): Promise<Principal> {
+    return this.credentials.authenticate(token, address);
+  }
+
+  login(user: string, password: string, address: string): Promise<LoginResult> {
+    return this.credentials.login(user, password, address);
+  }
+
+  authorize(requester: Requester, rights: Rights): Promise<void> {
+    return this.credentials.authorize(requester, rights);
+  }
+
+  isAccessEnabled(): boolean | undefined {
+    return this.context.node.access.isEnabled;
+  }
+
   cluster(): ClusterInfo | undefined {
     const { node } = this.context;
     const hello = node.serverHello();
@@ -127,6 +149,7 @@ export class Gateway implements Backend {
   /** Fails all pending calls and ends all watches with `UNAVAILABLE`. Call it once the node has stopped. */
   close(): void {
     this.queries.close();
+    this.credentials.close();
     this.watches.isClosed = true;
     this.callers.close(stoppedError().message);
     this.engines.close();

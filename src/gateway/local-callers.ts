@@ -22,7 +22,7 @@ const sweepMs = 10_000;
 export class PrincipalCaller implements StreamCaller {
   readonly principal: Principal;
   readonly limits = limits;
-  readonly address = '';
+  readonly address: string;
   readonly knowsSlots = false;
   readonly knowsHealth = true;
   readonly isGone = false;
@@ -32,7 +32,8 @@ export class PrincipalCaller implements StreamCaller {
   readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
   lastId = 0;
 
-  constructor(principal: Principal) {
+  constructor(principal: Principal, address = '') {
+    this.address = address;
     this.principal = canonicalPrincipal(principal);
   }
 

@@ -31,6 +31,17 @@ interface Compiled extends UserPermissions {
 /** The cache is emptied when it holds this many intervals. */
 const cachedIntervalsMax = 2_000_000;
 
+/** The principal with which a node removes old request records. No certificate or token yields it. */
+const requestSweeper = 'kvorum://system/requests';
+const requestRecords = new Intervals([{ start: 'kvorum/requests/', end: 'kvorum/requests0' }]);
+const sweeperPermissions: UserPermissions = {
+  user: { name: requestSweeper, roles: [], passwordHash: undefined, limits: {} },
+  isRoot: false,
+  verbs: new Set(),
+  read: requestRecords,
+  write: requestRecords,
+};
+
 export class Permissions {
   private readonly table: AccessView;
   private readonly cache = new Map<PrincipalName | undefined, Compiled>();
@@ -45,6 +56,7 @@ export class Permissions {
     const { version } = this.table.state;
     const cached = this.cache.get(principal);
     if (cached?.version === version) return cached;
+    if (principal === requestSweeper) return sweeperPermissions;
     const user = this.table.users.get(userNameOf(principal) ?? '');
     // Items are immutable, so a change to another user or role costs no compilation.
     const isCurrent =

@@ -38,7 +38,7 @@ interface Proposed extends Login {
 const waitingMax = 256;
 const addressWaitingMax = 64;
 
-const failedMessage = 'the login failed: the user name or the password is wrong';
+export const loginFailedMessage = 'the login failed: the user name or the password is wrong';
 
 export class Logins {
   private readonly replica: ReplicaHandle;
@@ -180,9 +180,9 @@ export class Logins {
       user: authorizer.table.users.has(frame.user) ? frame.user : undefined,
       rights: rightsOf(frame),
       outcome: 'denied',
-      refusal: { reason: 'user', message: failedMessage },
+      refusal: { reason: 'user', message: loginFailedMessage },
     });
-    fail(login, new KvorumError('DENIED', failedMessage));
+    fail(login, new KvorumError('DENIED', loginFailedMessage));
   }
 }
 

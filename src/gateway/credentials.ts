@@ -1,0 +1,96 @@
+// Tokens, logins and authorization for protocol adapters, as promises over the node's access control.
+
+import { toBytes } from '../base/bytes.js';
+import { KvorumError } from '../base/errors.js';
+import { errorOf, retryActionFor } from '../client/engine/retry-policy.js';
+import { accessLimits } from '../kv/access/model.js';
+import { isAccessName } from '../kv/access/validation.js';
+import type { Requester } from '../server/access/authorizer.js';
+import { loginFailedMessage } from '../server/access/logins.js';
+import type { Rights } from '../server/access/rights.js';
+import { anonymous, type Principal, type ResponseFrame } from '../server/api/caller.js';
+import type { LoginRequest } from '../wire/clients/requests.js';
+import type { LoginResult } from './backend.js';
+import { stoppedError, type GatewayContext } from './context.js';
+import { PrincipalCaller } from './local-callers.js';
+
+const loginTimeoutMs = 10_000;
+const retryMs = 100;
+
+export class Credentials {
+  private readonly context: GatewayContext;
+  /** Fails a pending call. */
+  private readonly pending = new Set<(error: KvorumError) => void>();
+  private isClosed = false;
+
+  constructor(context: GatewayContext) {
+    this.context = context;
+  }
+
+  authenticate(token: string, address: string): Promise<Principal> {
+    return this.call((done) => this.context.node.access.authenticate(token, address, done));
+  }
+
+  authorize(requester: Requester, rights: Rights): Promise<undefined> {
+    return this.call((done) => this.context.node.access.authorize(requester, rights, done));
+  }
+
+  /** Retries while there is no leader. */
+  async login(user: string, text: string, address: string): Promise<LoginResult> {
+    const { clock, timers } = this.context.env;
+    const password = toBytes(text);
+    // No user has such a name or password, so a quick refusal reveals nothing.
+    if (!isAccessName(user) || password.length === 0 || password.length > accessLimits.passwordBytesMax) {
+      throw new KvorumError('DENIED', loginFailedMessage);
+    }
+    const deadlineMs = clock.nowMs() + loginTimeoutMs;
+    for (;;) {
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.nowMs()));
+      const response = await this.send({ kind: 'login', requestId: 1, timeoutMs, user, password }, address);
+      if (response.kind === 'loggedIn') return { token: response.token, expiresMs: response.expiresMs };
+      if (response.kind !== 'error')
+        throw new KvorumError('PROTOCOL', `a login got the response ${response.kind}`);
+      const { code, message } = response;
+      if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= deadlineMs) {
+        throw errorOf(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');
+      }
+      await this.call<undefined>((done) => timers.set(retryMs, () => done(undefined)));
+    }
+  }
+
+  /** Fails all pending calls. */
+  close(): void {
+    this.isClosed = true;
+    for (const fail of this.pending) fail(stoppedError());
+  }
+
+  /** Each login has its own caller, which carries the client's address to the leader. */
+  private async send(frame: LoginRequest, address: string): Promise<ResponseFrame> {
+    const { node } = this.context;
+    const caller = new PrincipalCaller(anonymous, address);
+    try {
+      return await this.call<ResponseFrame>((done) => {
+        caller.requests.set(frame.requestId, done);
+        node.request(caller, frame);
+      });
+    } finally {
+      node.local.release(caller);
+    }
+  }
+
+  private call<T>(start: (done: (result: T | KvorumError) => void) => void): Promise<T> {
+    const { activity } = this.context;
+    return new Promise((resolve, reject) => {
+      if (this.isClosed) throw stoppedError();
+      const done = (result: T | KvorumError): void => {
+        if (!this.pending.delete(done)) return;
+        activity?.end();
+        if (result instanceof KvorumError) reject(result);
+        else resolve(result);
+      };
+      this.pending.add(done);
+      activity?.begin();
+      start(done);
+    });
+  }
+}
