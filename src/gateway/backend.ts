@@ -105,6 +105,8 @@ export interface ClusterInfo {
   readonly term: number;
   /** The latest revision that this node has applied. */
   readonly revision: Revision;
+  /** The oldest readable revision; 0 if nothing is compacted. */
+  readonly compactedRevision: Revision;
   /** The oldest revision at which a watch can start on this node. */
   readonly oldestWatchRevision: Revision;
   readonly formatLevel: number;

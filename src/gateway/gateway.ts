@@ -123,7 +123,7 @@ export class Gateway implements Backend {
     const hello = node.serverHello();
     const { stateMachine } = node;
     if (typeof hello === 'string' || stateMachine === undefined) return undefined;
-    const { revision, prunedRevision } = stateMachine;
+    const { revision, compactedRevision, prunedRevision } = stateMachine;
     const { clusterId, nodeId, leaderId, term, formatLevel, members } = hello;
     return {
       clusterId,
@@ -131,6 +131,7 @@ export class Gateway implements Backend {
       leaderId,
       term,
       revision,
+      compactedRevision,
       oldestWatchRevision: prunedRevision + 1,
       formatLevel,
       members,

@@ -1,10 +1,16 @@
 // Assembles the services of the etcd API over one backend.
 
 import type { Backend } from '../backend.js';
+import { authService } from './auth.js';
+import { clusterService } from './cluster.js';
+import { electionService } from './concurrency/election.js';
+import { lockService } from './concurrency/lock.js';
 import { EtcdContext, type EtcdSettings } from './context.js';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.js';
+import { healthService } from './health.js';
 import { KvService } from './kv/service.js';
 import { LeaseService } from './lease/service.js';
+import { maintenanceService } from './maintenance.js';
 import type { Handlers } from './service.js';
 import { watchService } from './watch/stream.js';
 
@@ -20,6 +26,12 @@ export function createEtcdServer(
     ...kv.handlers,
     ...watchService(context),
     ...leases.handlers,
+    ...clusterService(context),
+    ...maintenanceService(context),
+    ...lockService(context, kv, leases),
+    ...electionService(context, leases),
+    ...authService(context),
+    ...healthService(context),
   };
   return new Dispatcher({ context, handlers, onInternalError });
 }

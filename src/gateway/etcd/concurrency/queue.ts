@@ -1,0 +1,137 @@
+// The wait queue behind etcd's locks and elections. Each contender writes `<name>/<lease id in hexadecimal>`,
+// and the oldest key under `<name>/` is the holder. The native locks and the recipes in etcd's client libraries
+// use the same keys, so all three exclude each other.
+
+import { prefixEnd, type ByteString } from '../../../base/bytes.js';
+import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } from '../../../kv/commands.js';
+import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import { readLatest, type View } from '../kv/view.js';
+import { isLeaseId } from '../lease/ids.js';
+import type { LeaseService } from '../lease/service.js';
+import type { EtcdCall } from '../service.js';
+import { nextChange } from './next-change.js';
+
+export interface Contender {
+  readonly name: ByteString;
+  /** 0 gets a new lease, which nothing renews. */
+  readonly lease: number;
+  readonly value: Uint8Array;
+}
+
+export interface Holder {
+  readonly key: ByteString;
+  readonly leaseId: LeaseId;
+  readonly createRevision: Revision;
+  /** The revision at which it was seen to be the oldest. */
+  readonly revision: Revision;
+}
+
+const defaultTtlSeconds = 60;
+
+export function queueSpanOf(name: ByteString): KeySpan {
+  if (name.length >= kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
+  return { start: `${name}/`, end: prefixEnd(`${name}/`) };
+}
+
+export function keySpanOf(key: ByteString): KeySpan {
+  return { start: key, end: `${key}\0` };
+}
+
+/** Joins the queue and resolves once the contender is its holder. If that fails, it leaves the queue. */
+export async function acquire(
+  context: EtcdContext,
+  leases: LeaseService,
+  { name, lease, value }: Contender,
+  call: EtcdCall,
+): Promise<Holder> {
+  const span = queueSpanOf(name);
+  const leaseId =
+    lease === 0 ? Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID) : lease;
+  if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
+  const key = `${span.start}${leaseId.toString(16)}`;
+  if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
+  // Both writes outlive the call's deadline, or a key could stay in the queue without a waiter.
+  const detached = { ...context.step(call), timeoutMs: stepTimeoutMs };
+  // An existing key is written again. It keeps its place, and an earlier attempt that is cancelled on another
+  // node then no longer deletes it.
+  const put = { kind: 'put', key, value, leaseId } as const;
+  const { revision } = await context.backend.execute({ kind: 'write', operation: put }, detached);
+  try {
+    return await awaitTurn(context, call, span, key, revision);
+  } catch (error) {
+    const operation = { kind: 'delete', key, condition: { kind: 'modRevision', revision } } as const;
+    // If this fails too, the key ends with its lease.
+    await context.backend.execute({ kind: 'write', operation }, detached).catch(() => undefined);
+    throw error;
+  }
+}
+
+/**
+ * One linearizable read must show both the contender's own key and no older one. Otherwise a waiter whose lease
+ * has expired could be granted the lock (etcd#11456).
+ */
+async function awaitTurn(
+  context: EtcdContext,
+  call: EtcdCall,
+  span: KeySpan,
+  key: ByteString,
+  writtenAt: Revision,
+): Promise<Holder> {
+  for (;;) {
+    const { own, predecessor, revision } = await readLatest(context, call, false, async (view) => {
+      const found = await readKey(view, key, true);
+      if (found === undefined || found.createRevision > writtenAt) throw etcdErrors.sessionExpired;
+      const newestOlder = await pick(
+        view,
+        span,
+        (one, best) => isOlder(one, found) && (best === undefined || isOlder(best, one)),
+      );
+      return { own: found, predecessor: newestOlder, revision: view.revision };
+    });
+    if (call.isCancelled) throw etcdErrors.cancelled;
+    if (predecessor === undefined)
+      return { key, leaseId: own.leaseId, createRevision: own.createRevision, revision };
+    await nextChange(
+      context,
+      call,
+      { ranges: [keySpanOf(predecessor.key), keySpanOf(key)], only: 'deletes' },
+      revision,
+    );
+  }
+}
+
+/** The holder's record, with its value. */
+export async function readHolder(view: View, span: KeySpan): Promise<KeyRecord | undefined> {
+  const oldest = await pick(view, span, (one, best) => best === undefined || isOlder(one, best));
+  return oldest === undefined ? undefined : readKey(view, oldest.key, false);
+}
+
+export async function readKey(
+  view: View,
+  key: ByteString,
+  keysOnly: boolean,
+): Promise<KeyRecord | undefined> {
+  for await (const [record] of view.scan(keySpanOf(key), { reverse: false, keysOnly, limit: 1 }))
+    return record;
+  return undefined;
+}
+
+/** Scans the queue without values, and returns the last record that `isBetter` accepted. */
+async function pick(
+  view: View,
+  span: KeySpan,
+  isBetter: (record: KeyRecord, best: KeyRecord | undefined) => boolean,
+): Promise<KeyRecord | undefined> {
+  let best: KeyRecord | undefined;
+  for await (const records of view.scan(span, { reverse: false, keysOnly: true, limit: Infinity })) {
+    for (const record of records) if (isBetter(record, best)) best = record;
+  }
+  return best;
+}
+
+function isOlder(one: KeyRecord, other: KeyRecord): boolean {
+  return one.createRevision === other.createRevision
+    ? one.key < other.key
+    : one.createRevision < other.createRevision;
+}
