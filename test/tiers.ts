@@ -36,6 +36,8 @@ export const slowFiles: readonly string[] = [
   'test/compat/legacy-reader.test.ts',
   'test/docs/api.test.ts',
   'test/exhaustiveness.test.ts',
+  'test/gateway/etcd/kv.test.ts',
+  'test/gateway/etcd/watch.test.ts',
   'test/gateway/http/idempotency.test.ts',
   'test/gateway/http/keys.test.ts',
   'test/gateway/http/locks.test.ts',

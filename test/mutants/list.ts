@@ -12,6 +12,7 @@ import { divergenceMutants } from './divergence.js';
 import { gatewayMutants } from './gateway.js';
 import { httpMutants } from './http.js';
 import { intermediateMutants } from './intermediates.js';
+import { etcdApiMutants } from './etcd-api.js';
 import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
 import { memberCommandMutants } from './member-commands.js';
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...scrubMutants,
   ...recoveryMutants,
+  ...etcdApiMutants,
   ...taskMutants,
   ...httpMutants,
   ...etcdStateMutants,

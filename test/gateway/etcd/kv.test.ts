@@ -151,6 +151,14 @@ describe('Range', () => {
     },
   );
 
+  test('a count is remembered only for its revision', async () => {
+    const count = async () => (await range({ ...under('q'), limit: 1 })).count;
+    for (const key of 'ab') await node.put(`q/${key}`);
+    expect(await count()).toBe(2);
+    await node.put('q/c');
+    expect(await count()).toBe(3);
+  });
+
   test('a large response is sent in parts, and one that must be built in memory is limited', async () => {
     const single = await testCluster({ seed: 2, nodes: 1 });
     const only = new EtcdNode(single, single.leader, { bufferedBytesMax: 5_000_000 });
