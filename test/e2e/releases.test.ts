@@ -15,7 +15,7 @@ afterEach(cleanUpAll);
 test('a cluster of 13795380 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases.previous));
   expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
-  expect(result.refusedBefore).toContain('raiseRevision');
+  expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
 });
 
 test('between a046669 and this version, a call fails with the side to upgrade', async () => {

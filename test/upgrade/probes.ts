@@ -1,6 +1,8 @@
 // Calls that need a format level. Each must be rejected below that level, and work at or above it.
 
+import { copiedValue } from '../../src/client/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
+import { kvLimits } from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 
 /** A call that is accepted from a given format level on. */
@@ -11,6 +13,9 @@ export interface Probe {
   /** The expected error code once the call is supported, because it names a missing lease or lock. */
   readonly code?: string;
 }
+
+/** The key that a probe writes with a value above 1 MiB. */
+export const largeKey = 'large';
 
 export const probes: readonly Probe[] = [
   {
@@ -53,5 +58,10 @@ export const probes: readonly Probe[] = [
     name: 'raiseRevision',
     level: commandLevels.raiseRevision,
     ask: async (kv) => kv.raiseRevision((await kv.put('new', '1')).revision + 1_000_000),
+  },
+  {
+    name: 'large value',
+    level: commandLevels.etcdOption,
+    ask: (kv) => kv.put(largeKey, copiedValue(new Uint8Array(kvLimits.largeValueBytesMax))),
   },
 ];

@@ -10,7 +10,7 @@ import { waitTimeoutMs, until } from '../waiting.js';
 import { connectOf } from './builds.js';
 import { MixedCluster } from './cluster.js';
 import { Load } from './load.js';
-import { probes } from './probes.js';
+import { largeKey, probes } from './probes.js';
 
 export interface UpgradeResult {
   readonly fromLevel: number;
@@ -54,10 +54,11 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   assert.ok(toLevel > fromLevel, `both builds support no more than format level ${fromLevel}`);
   for (const { ask, code } of probes)
     await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
+  await checkLargeValue(kv, oldClient);
 
   await cluster.stop('n2');
   const downgraded = cluster.start('n2', earlier);
-  await untilPrints(downgraded, /format level/);
+  await untilPrints(downgraded, /store format 7.*use a newer kvorum/);
   assert.notEqual((await downgraded.result).code, 0);
   cluster.start('n2', root);
   await untilServing();
@@ -66,6 +67,18 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   const { nodes } = await agreedStatus(kv);
   assert.equal(new Set(nodes.map(({ stateHash }) => stateHash ?? assert.fail('no state hash'))).size, 1);
   return { fromLevel, toLevel, refusedBefore: tooNew.map(({ name }) => name), rounds };
+}
+
+/** A value above 1 MiB fails only the calls of an earlier client that would return it. */
+async function checkLargeValue(kv: KvorumClient, oldClient: KvorumClient): Promise<void> {
+  const entry = await kv.get(largeKey);
+  assert.ok(entry !== undefined && entry.value.length > 1_048_576);
+  const tooLarge = { code: 'TOO_LARGE', outcome: 'none' };
+  await assert.rejects(oldClient.get(largeKey), tooLarge);
+  await assert.rejects(oldClient.put(largeKey, '', { ifAbsent: true }), tooLarge);
+  const watch = oldClient.watch({ key: largeKey, startAfter: entry.modRevision - 1 });
+  await assert.rejects(watch[Symbol.asyncIterator]().next(), tooLarge);
+  await oldClient.keepLease(await oldClient.grantLease({ ttlMs: 600_000 }));
 }
 
 /** Waits until all nodes have applied what was committed before the call, and returns their format level. */

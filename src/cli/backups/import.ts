@@ -25,7 +25,7 @@ export interface ImportOptions {
   readonly signal: AbortSignal;
 }
 
-interface NumberedLine extends EntryLine {
+export interface NumberedLine extends EntryLine {
   readonly number: number;
 }
 
@@ -35,7 +35,7 @@ const batchBytesMax = 524_288;
 /** Maximum attempts for a batch whose outcome is unknown. */
 const attemptsMax = 10;
 
-interface Counts {
+export interface Counts {
   written: number;
   /** Keys that already had their value. */
   same: number;
@@ -114,10 +114,10 @@ function summaryOf({ written, same, left }: Counts, only: ImportOptions['only'])
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
 }
 
-async function writeBatch(
+export async function writeBatch(
   client: KvorumClient,
   batch: readonly NumberedLine[],
-  { only, json, timeoutMs, signal }: ImportOptions,
+  { only, json, timeoutMs, signal }: Omit<ImportOptions, 'file'>,
   counts: Counts,
 ): Promise<void> {
   for (let time = 1; ; time++) {
@@ -163,7 +163,7 @@ async function writeBatch(
   }
 }
 
-async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<NumberedLine[], void> {
+export async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<NumberedLine[], void> {
   let batch = new Map<string, NumberedLine>();
   let bytes = 0;
   for await (const entry of entries) {

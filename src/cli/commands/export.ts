@@ -1,12 +1,21 @@
 // Defines `kvorum export` and `kvorum import`, which transfer keys as JSON lines. Their implementation is
 // loaded only when one runs.
 
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import type * as Export from '../backups/export.js';
 import type * as Import from '../backups/import.js';
+import type * as EtcdImport from '../etcd/import.js';
+import type * as Source from '../etcd/source.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
-import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
+import {
+  addClientFlags,
+  fileOption,
+  integerParser,
+  parseNonEmpty,
+  withClient,
+  type ClientFlags,
+} from '../terminal/options.js';
 import { addRangeFlags, rangeOf, type RangeFlags } from './keys.js';
 
 export function addExportCommands(program: Command): void {
@@ -43,21 +52,46 @@ interface ImportFlags extends ClientFlags {
   readonly ifAbsent?: boolean;
   readonly ifUnchanged?: boolean;
   readonly keepRevision?: boolean;
+  readonly fromEtcd?: string;
+  readonly etcdCa?: string;
+  readonly etcdCert?: string;
+  readonly etcdKey?: string;
+  readonly etcdUser?: string;
+  readonly etcdPassword?: string;
+  readonly force?: boolean;
 }
 
 function addImport(program: Command): void {
   addClientFlags(program.command('import'))
     .description(
-      'import the keys of an export; keys that already have the value are skipped, so the same command resumes an interrupted import',
+      'import the keys of an export or of a running etcd; keys that already have the value are skipped, so the same command resumes an interrupted import',
     )
-    .argument('<file>', 'export file, validated completely before any write; - streams it from stdin')
+    .argument('[file]', 'export file, validated completely before any write; - streams it from stdin')
     .option('--if-absent', 'skip keys that already exist')
     .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
     .option(
       '--keep-revision',
       "do not raise the cluster's revision past the newest modRevision of the export",
     )
-    .action(async (file: string, flags: ImportFlags) => {
+    .option(
+      '--from-etcd <endpoints>',
+      'instead of a file, copy the keys without a lease from etcd at these host:port or URLs',
+      parseNonEmpty,
+    )
+    .addOption(fileOption('--etcd-ca <file>', 'connect to etcd with TLS, and trust these CA certificates'))
+    .addOption(fileOption('--etcd-cert <file>', 'client certificate for etcd'))
+    .addOption(fileOption('--etcd-key <file>', 'the private key of --etcd-cert'))
+    .option('--etcd-user <name>', 'log in to etcd as this user; also takes name:password', parseNonEmpty)
+    .addOption(
+      new Option('--etcd-password <password>', 'the password of --etcd-user').env('KVORUM_ETCD_PASSWORD'),
+    )
+    .option('--force', "with --from-etcd: succeed even if etcd's revision moves during the import")
+    .action(async (file: string | undefined, flags: ImportFlags) => {
+      if (flags.fromEtcd !== undefined) return runEtcdImport(file, flags.fromEtcd, flags);
+      if (file === undefined) throw new UsageError("missing required argument 'file'; or use --from-etcd");
+      if ((flags.force ?? flags.etcdCa ?? flags.etcdCert ?? flags.etcdKey ?? flags.etcdUser) !== undefined) {
+        throw new UsageError('--force and the --etcd options need --from-etcd');
+      }
       const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
@@ -68,4 +102,33 @@ function addImport(program: Command): void {
         ),
       );
     });
+}
+
+async function runEtcdImport(file: string | undefined, endpoints: string, flags: ImportFlags): Promise<void> {
+  const { ifAbsent, keepRevision = false, force = false, json = false, timeout: timeoutMs } = flags;
+  if (file !== undefined) throw new UsageError('give either a file or --from-etcd, not both');
+  if (flags.ifUnchanged) throw new UsageError('--if-unchanged cannot be used with --from-etcd');
+  const [, user, password = flags.etcdPassword] = /^([^:]+)(?::(.*))?$/s.exec(flags.etcdUser ?? '') ?? [];
+  if (flags.etcdUser !== undefined && (user === undefined || password === undefined)) {
+    throw new UsageError(
+      '--etcd-user needs a name, and a password in KVORUM_ETCD_PASSWORD or --etcd-password',
+    );
+  }
+  const { EtcdSource }: typeof Source = await import('../etcd/source.js');
+  const { importFromEtcd }: typeof EtcdImport = await import('../etcd/import.js');
+  const tls = { ca: flags.etcdCa, cert: flags.etcdCert, key: flags.etcdKey };
+  await interruptible(async ({ signal }) => {
+    const source = new EtcdSource({ endpoints, ...tls, user, password, timeoutMs, signal });
+    const options = {
+      only: ifAbsent ? 'absent' : 'all',
+      keepRevision,
+      force,
+      json,
+      timeoutMs,
+      signal,
+    } as const;
+    await withClient(flags, (client) => importFromEtcd(client, source, options)).finally(() =>
+      source.close(),
+    );
+  });
 }

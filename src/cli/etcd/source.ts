@@ -1,0 +1,196 @@
+// A minimal gRPC client for the etcd cluster that an import reads from. It makes one unary call at a time, and
+// moves on to the next endpoint when one fails.
+
+import { readFileSync } from 'node:fs';
+import {
+  connect,
+  type ClientHttp2Session,
+  type IncomingHttpHeaders,
+  type SecureClientSessionOptions,
+} from 'node:http2';
+import { KvorumError } from '../../client/index.js';
+import { EtcdError, grpcCodes } from '../../gateway/etcd/errors.js';
+import { encodeFrame, FrameReader } from '../../gateway/etcd/grpc/framing.js';
+import { decodeMessage } from '../../gateway/etcd/proto/binary.js';
+import { grpcPathOf, type MethodName } from '../../gateway/etcd/proto/methods.js';
+import type { Message, MessageInit } from '../../gateway/etcd/proto/schema.js';
+import { UsageError } from '../terminal/exit-codes.js';
+
+export interface EtcdSourceOptions {
+  /** Separated by commas: host:port, or a URL with http or https. */
+  readonly endpoints: string;
+  /** Paths of PEM files. With any of them, an endpoint without a scheme uses TLS. */
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** The longest silence during one call. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+const responseBytesMax = 1_073_741_824;
+
+export class EtcdSource {
+  private readonly options: EtcdSourceOptions;
+  /** The first one is in use. */
+  private readonly origins: string[];
+  private readonly tls: SecureClientSessionOptions;
+  private session: ClientHttp2Session | undefined;
+  private token: string | undefined;
+
+  /** Throws `UsageError` for invalid options. It connects on the first call. */
+  constructor(options: EtcdSourceOptions) {
+    const { endpoints, ca, cert, key } = options;
+    if ((cert === undefined) !== (key === undefined))
+      throw new UsageError('--etcd-cert and --etcd-key must be given together');
+    this.options = options;
+    this.tls = { ...pemOf('ca', ca), ...pemOf('cert', cert), ...pemOf('key', key) };
+    this.origins = endpoints
+      .split(',')
+      .map((endpoint) => originOf(endpoint.trim(), (ca ?? cert) !== undefined));
+  }
+
+  /** Rejects with a `KvorumError` that names each endpoint's failure, or the error that etcd returned. */
+  async range(request: MessageInit<'RangeRequest'>): Promise<Message<'RangeResponse'>> {
+    const failures: string[] = [];
+    while (failures.length < this.origins.length) {
+      try {
+        return decodeMessage(
+          'RangeResponse',
+          await this.authenticated(encodeFrame('RangeRequest', request)),
+          Infinity,
+        );
+      } catch (error) {
+        this.options.signal.throwIfAborted();
+        if (error instanceof EtcdError && error.code !== grpcCodes.UNAVAILABLE) throw refusalOf(error);
+        const { message, cause } = error as Error;
+        failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
+        this.close();
+        this.origins.push(...this.origins.splice(0, 1));
+      }
+    }
+    throw new KvorumError(
+      'UNAVAILABLE',
+      `cannot read from etcd (${failures.join('; ')}); check --from-etcd and the TLS options`,
+    );
+  }
+
+  close(): void {
+    this.session?.destroy();
+    this.session = undefined;
+    this.token = undefined;
+  }
+
+  private async authenticated(frame: Buffer): Promise<Uint8Array> {
+    this.token ??= await this.login();
+    try {
+      return await this.call('KV.Range', frame);
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.code !== grpcCodes.UNAUTHENTICATED) throw error;
+      // The token has expired during a long import.
+      this.token = undefined;
+      this.token = await this.login();
+      return await this.call('KV.Range', frame);
+    }
+  }
+
+  /** Returns an empty token if there is no user, or if etcd has authentication turned off. */
+  private async login(): Promise<string> {
+    const { user: name, password } = this.options;
+    if (name === undefined) return '';
+    try {
+      const response = await this.call(
+        'Auth.Authenticate',
+        encodeFrame('AuthenticateRequest', { name, password }),
+      );
+      return decodeMessage('AuthenticateResponse', response).token;
+    } catch (error) {
+      if (error instanceof EtcdError && error.code === grpcCodes.FAILED_PRECONDITION) return '';
+      throw error;
+    }
+  }
+
+  private call(method: MethodName, frame: Buffer): Promise<Uint8Array> {
+    const { timeoutMs, signal } = this.options;
+    // A session's errors also fail its streams, which report them.
+    this.session ??= connect(this.origins[0] ?? '', this.tls).on('error', () => undefined);
+    const metadata = this.token === undefined || this.token === '' ? {} : { token: this.token };
+    const headers = {
+      ':method': 'POST',
+      ':path': grpcPathOf(method),
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    };
+    const stream = this.session.request({ ...headers, ...metadata }, { signal });
+    return new Promise((resolve, reject) => {
+      const reader = new FrameReader(responseBytesMax);
+      const silence = setTimeout(() => reject(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
+      let message: Uint8Array | undefined;
+      let status: IncomingHttpHeaders = {};
+      stream.on('response', (received) => (status = received));
+      stream.on('trailers', (received: IncomingHttpHeaders) => (status = received));
+      stream.on('data', (chunk: Buffer) => {
+        silence.refresh();
+        try {
+          message ??= reader.read(chunk)[0];
+        } catch {
+          stream.destroy(new Error('the response is not gRPC'));
+        }
+      });
+      stream.on('error', reject);
+      stream.on('close', () => {
+        clearTimeout(silence);
+        if (status['grpc-status'] === '0' && message !== undefined) resolve(message);
+        else reject(errorOf(status));
+      });
+      stream.end(frame);
+    });
+  }
+}
+
+function errorOf(status: IncomingHttpHeaders): Error {
+  const code = Object.values(grpcCodes).find((one) => String(one) === status['grpc-status']);
+  if (code === undefined || code === grpcCodes.OK) return new Error('the call ended without a gRPC response');
+  return new EtcdError(code, String(status['grpc-message']));
+}
+
+function refusalOf({ code, message }: EtcdError): KvorumError {
+  if (code === grpcCodes.OUT_OF_RANGE) {
+    return new KvorumError(
+      'COMPACTED',
+      `etcd no longer has the revision being imported (${message}); stop its writers and import again`,
+    );
+  }
+  return new KvorumError(
+    'DENIED',
+    `etcd refused the import (${message}); it needs a user (--etcd-user) or a certificate that may read all keys`,
+  );
+}
+
+function originOf(endpoint: string, isSecure: boolean): string {
+  const text = endpoint.includes('://') ? endpoint : `${isSecure ? 'https' : 'http'}://${endpoint}`;
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const isValid =
+    url !== undefined &&
+    /^https?:$/.test(url.protocol) &&
+    url.href === `${url.origin}/` &&
+    /:\d+\/?$/.test(text);
+  // The text is not shown, because a URL may hold a password.
+  if (!isValid)
+    throw new UsageError(
+      'each endpoint of --from-etcd must be host:port, http://host:port or https://host:port',
+    );
+  if (isSecure && url.protocol === 'http:')
+    throw new UsageError(`${url.origin} does not use TLS; use https, or leave out --etcd-ca and --etcd-cert`);
+  return url.origin;
+}
+
+function pemOf(name: 'ca' | 'cert' | 'key', path: string | undefined): SecureClientSessionOptions {
+  try {
+    return path === undefined ? {} : { [name]: readFileSync(path) };
+  } catch (error) {
+    throw new UsageError(`cannot read --etcd-${name}: ${(error as Error).message}`);
+  }
+}
