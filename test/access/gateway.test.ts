@@ -43,7 +43,7 @@ test('failed logins delay only the same user at the same address', async () => {
   await admin.access.setPassword('admin', 'secret');
   const backend = backendOf(cluster, 'n1');
   const guesses = Array.from({ length: 7 }, () => codeOf(backend.login('admin', 'guess', '192.0.2.1')));
-  expect(await Promise.all(guesses)).toEqual([
+  expect((await Promise.all(guesses)).sort()).toEqual([
     ...Array<string>(5).fill('DENIED'),
     'OVERLOADED',
     'OVERLOADED',

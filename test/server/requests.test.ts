@@ -179,3 +179,13 @@ describe('a response that cannot be built', () => {
     expect(proposals.pendingCommands).toBe(0);
   });
 });
+
+test('a put without a condition that repeats the sequence of a conflict learns nothing of its key', () => {
+  const { requests } = world((key) => {
+    throw new Error(`${key} is read without the right to`);
+  });
+  const caller = new FakeCaller();
+  const write = writeOf(caller, 1, 'key');
+  requests.respondToWrite({ ...write, command: { ...write.command, operation: put('other', 'v') } }, conflict);
+  expect(caller.answers).toMatchObject([{ code: 'CONFLICT', current: undefined }]);
+});

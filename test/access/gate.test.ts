@@ -1,0 +1,113 @@
+// The gate of a node whose table lags: it never refuses by a stale table, and serves no keys by one.
+
+import { expect, test } from 'vitest';
+import type { AccessChange } from '../../src/kv/access/model.js';
+import type { AccessDecision } from '../../src/server/access/authorizer.js';
+import { AccessGate } from '../../src/server/access/gate.js';
+import type { RequestFrame } from '../../src/server/api/dispatcher.js';
+import type { Reached } from '../../src/server/replica/read-barrier.js';
+import { watchTopic, encodeWatchRequest } from '../../src/wire/clients/watches.js';
+import { FakeCaller } from '../server/websocket-world.js';
+import { AccessBench, principalNamed, readRole, userWith } from './bench.js';
+
+const read = { requestId: 1, timeoutMs: 10_000, revision: 0, minRevision: 0 };
+const staleGet = (key: string): RequestFrame => ({ kind: 'get', ...read, consistency: { kind: 'serializable' }, key });
+
+function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
+  const bench = new AccessBench();
+  bench.change(...changes);
+  const waiting = new Set<Reached>();
+  const atEnd: (() => void)[] = [];
+  const served: RequestFrame[] = [];
+  const decisions: AccessDecision[] = [];
+  let nowMs = 0;
+  const gate = new AccessGate({
+    table: bench.machine.access,
+    clock: { nowMs: () => nowMs, wallMs: () => nowMs },
+    timers: { set: expect.fail as never, clear: expect.fail as never, defer: expect.fail as never, atTickEnd: (run) => void atEnd.push(run) },
+    readBarrier: {
+      await: (reached) => {
+        waiting.add(reached);
+        return () => waiting.delete(reached);
+      },
+    },
+    electionTimeoutMs: 500,
+    cluster: 'c',
+    observe: (decision) => decisions.push(decision),
+    mayHaveMissedEnable: () => isCatchingUp,
+    serve: (_caller, frame) => served.push(frame),
+  });
+  const caller = new FakeCaller();
+  caller.principal = { name: principalNamed('ada') };
+  const endTick = (): void => atEnd.splice(0).forEach((run) => run());
+  const confirm = (): void => {
+    for (const reached of [...waiting]) reached(nowMs);
+    waiting.clear();
+    endTick();
+  };
+  const advance = (ms: number): void => {
+    nowMs += ms;
+    gate.tick();
+    endTick();
+  };
+  const watch = (): string[] => {
+    const events: string[] = [];
+    const flags = { keysOnly: false, previous: false, resync: false };
+    const argument = encodeWatchRequest({ ranges: [{ start: 'a', end: 'b' }], from: 'place', revision: 0, sub: 0, only: 'all', ...flags });
+    const out = { wake: () => undefined, end: (code: string) => void events.push(code) };
+    const open = () => {
+      events.push('opened');
+      return { next: () => undefined, close: () => undefined };
+    };
+    gate.openStream({ kind: 'openStream', topic: watchTopic, argument, caller, out, open });
+    return events;
+  };
+  return { bench, gate, caller, served, decisions, confirm, advance, watch };
+}
+
+const enabled: AccessChange[] = [readRole('r', 'a'), userWith('ada', 'r'), { kind: 'enable' }];
+
+test('a right that was just granted elsewhere is not refused', () => {
+  const { bench, gate, caller, served, confirm } = gateOf([userWith('ada'), { kind: 'enable' }]);
+  gate.request(caller, staleGet('a'));
+  bench.change(readRole('r', 'a'), userWith('ada', 'r'));
+  confirm();
+  expect([served.length, caller.answers]).toEqual([1, []]);
+});
+
+test('a node without a recent confirmation serves no stale reads and ends its watches', () => {
+  const { gate, caller, served, confirm, advance, watch } = gateOf(enabled);
+  advance(0);
+  confirm();
+  gate.request(caller, staleGet('a'));
+  const running = watch();
+  advance(1_000);
+  expect([served.length, running]).toEqual([1, ['opened']]);
+  advance(1);
+  gate.request(caller, staleGet('a'));
+  const late = watch();
+  expect(running).toEqual(['opened', 'UNAVAILABLE']);
+  advance(1_000);
+  expect([served.length, late, caller.answers]).toMatchObject([1, ['UNAVAILABLE'], [{ code: 'UNAVAILABLE' }]]);
+});
+
+test('a node that is catching up serves no keys by a table that predates enable', () => {
+  const { bench, gate, caller, served, confirm, watch } = gateOf([], true);
+  gate.request(caller, staleGet('a'));
+  const events = watch();
+  bench.change({ kind: 'enable' });
+  confirm();
+  expect([served, events, caller.answers]).toMatchObject([[], ['DENIED'], [{ code: 'DENIED' }]]);
+});
+
+test('the probe key reads as absent without a grant, and decisions are observed', () => {
+  const { gate, caller, served, decisions, confirm } = gateOf(enabled);
+  for (const key of ['\0', 'a', 'b']) gate.request(caller, staleGet(key));
+  confirm();
+  expect(served).toMatchObject([{ key: '' }, { key: 'a' }]);
+  expect(caller.answers).toMatchObject([{ message: 'the user "ada" lacks read access to the key "b"; a root user can grant it' }]);
+  expect(decisions).toMatchObject([
+    { user: 'ada', outcome: 'allowed', rights: { operation: 'get', keys: [{ right: 'read', start: 'a' }] } },
+    { user: 'ada', outcome: 'denied', refusal: { reason: 'right' } },
+  ]);
+});
