@@ -7,7 +7,12 @@ import { Bench, command } from '../kv/helpers.js';
 
 export const principalNamed = (user: string): string => `kvorum://c/user/${user}`;
 
-export const userWith = (name: string, ...roles: string[]): AccessChange => ({ kind: 'putUser', name, roles, limits: {} });
+export const userWith = (name: string, ...roles: string[]): AccessChange => ({
+  kind: 'putUser',
+  name,
+  roles,
+  limits: {},
+});
 
 export const readRole = (name: string, prefix: string, write = false): AccessChange => ({
   kind: 'putRole',
@@ -18,7 +23,16 @@ export const readRole = (name: string, prefix: string, write = false): AccessCha
 
 export function tokenOf(user: string, number: number, fields: Partial<Token> = {}): Token {
   const id = number.toString(16).padStart(16, '0');
-  return { id, user, sha256: 'h'.repeat(32), createdMs: 0, expiresMs: 0, note: '', isLogin: false, ...fields };
+  return {
+    id,
+    user,
+    sha256: 'h'.repeat(32),
+    createdMs: 0,
+    expiresMs: 0,
+    note: '',
+    isLogin: false,
+    ...fields,
+  };
 }
 
 export class AccessBench extends Bench {

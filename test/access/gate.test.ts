@@ -11,7 +11,12 @@ import { FakeCaller } from '../server/websocket-world.js';
 import { AccessBench, principalNamed, readRole, userWith } from './bench.js';
 
 const read = { requestId: 1, timeoutMs: 10_000, revision: 0, minRevision: 0 };
-const staleGet = (key: string): RequestFrame => ({ kind: 'get', ...read, consistency: { kind: 'serializable' }, key });
+const staleGet = (key: string): RequestFrame => ({
+  kind: 'get',
+  ...read,
+  consistency: { kind: 'serializable' },
+  key,
+});
 
 function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
   const bench = new AccessBench();
@@ -24,7 +29,12 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
   const gate = new AccessGate({
     table: bench.machine.access,
     clock: { nowMs: () => nowMs, wallMs: () => nowMs },
-    timers: { set: expect.fail as never, clear: expect.fail as never, defer: expect.fail as never, atTickEnd: (run) => void atEnd.push(run) },
+    timers: {
+      set: expect.fail as never,
+      clear: expect.fail as never,
+      defer: expect.fail as never,
+      atTickEnd: (run) => void atEnd.push(run),
+    },
     readBarrier: {
       await: (reached) => {
         waiting.add(reached);
@@ -53,7 +63,14 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
   const watch = (): string[] => {
     const events: string[] = [];
     const flags = { keysOnly: false, previous: false, resync: false };
-    const argument = encodeWatchRequest({ ranges: [{ start: 'a', end: 'b' }], from: 'place', revision: 0, sub: 0, only: 'all', ...flags });
+    const argument = encodeWatchRequest({
+      ranges: [{ start: 'a', end: 'b' }],
+      from: 'place',
+      revision: 0,
+      sub: 0,
+      only: 'all',
+      ...flags,
+    });
     const out = { wake: () => undefined, end: (code: string) => void events.push(code) };
     const open = () => {
       events.push('opened');
@@ -88,7 +105,11 @@ test('a node without a recent confirmation serves no stale reads and ends its wa
   const late = watch();
   expect(running).toEqual(['opened', 'UNAVAILABLE']);
   advance(1_000);
-  expect([served.length, late, caller.answers]).toMatchObject([1, ['UNAVAILABLE'], [{ code: 'UNAVAILABLE' }]]);
+  expect([served.length, late, caller.answers]).toMatchObject([
+    1,
+    ['UNAVAILABLE'],
+    [{ code: 'UNAVAILABLE' }],
+  ]);
 });
 
 test('a node that is catching up serves no keys by a table that predates enable', () => {
@@ -105,7 +126,9 @@ test('the probe key reads as absent without a grant, and decisions are observed'
   for (const key of ['\0', 'a', 'b']) gate.request(caller, staleGet(key));
   confirm();
   expect(served).toMatchObject([{ key: '' }, { key: 'a' }]);
-  expect(caller.answers).toMatchObject([{ message: 'the user "ada" lacks read access to the key "b"; a root user can grant it' }]);
+  expect(caller.answers).toMatchObject([
+    { message: 'the user "ada" lacks read access to the key "b"; a root user can grant it' },
+  ]);
   expect(decisions).toMatchObject([
     { user: 'ada', outcome: 'allowed', rights: { operation: 'get', keys: [{ right: 'read', start: 'a' }] } },
     { user: 'ada', outcome: 'denied', refusal: { reason: 'right' } },

@@ -17,17 +17,30 @@ async function watching(kv: KvorumClient, prefix: string): Promise<string[]> {
   return seen;
 }
 
-const connectionsOf = (cluster: Cluster): number => cluster.machines.reduce((sum, { node }) => sum + (node?.gauges.connections.client ?? 0), 0);
+const connectionsOf = (cluster: Cluster): number =>
+  cluster.machines.reduce((sum, { node }) => sum + (node?.gauges.connections.client ?? 0), 0);
 
 test('a watch ends when it loses its right, before any later change, and others continue', async () => {
   const { cluster, admin, user } = await accessWorld({ isEnabled: false });
-  const { kv } = await user('ada', { grants: [{ prefix: 'a/', read: true }, { prefix: 'b/', read: true }] });
-  const watches = [await watching(cluster.client(), 'a/'), await watching(kv, 'a/'), await watching(kv, 'b/')];
+  const { kv } = await user('ada', {
+    grants: [
+      { prefix: 'a/', read: true },
+      { prefix: 'b/', read: true },
+    ],
+  });
+  const watches = [
+    await watching(cluster.client(), 'a/'),
+    await watching(kv, 'a/'),
+    await watching(kv, 'b/'),
+  ];
   await admin.access.enable();
   await admin.put('a/1', '');
   await cluster.advance(200);
   await admin.access.putRole({ name: 'ada', ...readWrite('b/') });
-  await admin.batch([{ put: 'a/2', value: '' }, { put: 'b/2', value: '' }]);
+  await admin.batch([
+    { put: 'a/2', value: '' },
+    { put: 'b/2', value: '' },
+  ]);
   await cluster.advance(1_000);
   expect(watches).toEqual([['DENIED'], ['a/1', 'DENIED'], ['b/2']]);
 });
@@ -47,7 +60,9 @@ test('revoking a token closes its connections on all nodes within a second', asy
 
 test('an expired token closes its connections', async () => {
   const { cluster, admin } = await accessWorld({ nodes: 1 });
-  const kv = cluster.client({ token: (await admin.access.createToken('admin', { ttlMs: 2_000 })).token });
+  const kv = cluster.client({
+    token: (await admin.access.createToken('admin', { ttlMs: 2_000 })).token,
+  });
   await kv.get('a');
   const before = connectionsOf(cluster);
   const seen = await watching(kv, '');
@@ -85,7 +100,10 @@ test("a user sees only its own leases, root sees all, and an undo can stay withi
   await admin.access.enable();
   expect([(await kv.leases()).length, (await admin.leases()).length]).toEqual([1, 2]);
   expect(await codeOf(kv.leaseKeys(ownerless))).toBe('DENIED');
-  const { revision } = await admin.batch([{ put: 'a/1', value: '' }, { put: 'b/1', value: '' }]);
+  const { revision } = await admin.batch([
+    { put: 'a/1', value: '' },
+    { put: 'b/1', value: '' },
+  ]);
   expect(await codeOf(kv.undo(revision))).toBe('DENIED');
   expect(await kv.undo(revision, { prefix: 'a/' })).toMatchObject({ keys: 1 });
 });
@@ -95,6 +113,10 @@ test('a restarted cluster is still closed', async () => {
   const { kv } = await user('ada', readWrite('a/'));
   for (const node of cluster.nodes) cluster.crash(node);
   for (const node of cluster.nodes) cluster.restart(node);
-  expect([await codeOf(kv.put('a/1', '')), await codeOf(kv.put('b/1', '')), await codeOf(cluster.client().get('a/1'))]).toEqual(['OK', 'DENIED', 'DENIED']);
+  expect([
+    await codeOf(kv.put('a/1', '')),
+    await codeOf(kv.put('b/1', '')),
+    await codeOf(cluster.client().get('a/1')),
+  ]).toEqual(['OK', 'DENIED', 'DENIED']);
   cluster.check();
 });

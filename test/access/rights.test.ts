@@ -37,7 +37,8 @@ interface Caller {
 
 async function callersOf({ cluster, admin, user }: World): Promise<Caller[]> {
   const callers: Caller[] = [{ name: 'guest', kv: cluster.client({ name: 'guest' }), has: undefined }];
-  for (const [name, has] of Object.entries(users)) callers.push({ name, has, kv: (await user(name, roleOf(has))).kv });
+  for (const [name, has] of Object.entries(users))
+    callers.push({ name, has, kv: (await user(name, roleOf(has))).kv });
   await admin.put('t/key', '1');
   return [...callers, { name: 'admin', kv: admin, has: ['read', 'write', 'backup', 'operate', 'root'] }];
 }
@@ -46,13 +47,18 @@ async function callersOf({ cluster, admin, user }: World): Promise<Caller[]> {
 const permitted = ['OK', 'CONFLICT', 'GUARD_FAILED', 'COMPACTED'];
 
 /** Returns the calls whose result contradicts the table. `alsoPermitted` lists the errors of the degraded state. */
-async function violationsOf(callers: readonly Caller[], alsoPermitted: readonly string[] = []): Promise<string[]> {
+async function violationsOf(
+  callers: readonly Caller[],
+  alsoPermitted: readonly string[] = [],
+): Promise<string[]> {
   const violations: string[] = [];
   for (const { name, kv, has } of callers) {
     for (const row of rightsTable) {
       const isAllowed = has !== undefined && row.needs.every((need) => has.includes(need));
       const code = await codeOf(row.call(kv));
-      const expected = isAllowed ? [...permitted, ...alsoPermitted] : ['DENIED'];
+      // A lock first takes a lease, which every user may request.
+      const denied = row.name === 'lock' && has !== undefined ? ['DENIED', ...alsoPermitted] : ['DENIED'];
+      const expected = isAllowed ? [...permitted, ...alsoPermitted] : denied;
       if (!expected.includes(code)) violations.push(`${row.name} by ${name}: ${code}`);
     }
   }
@@ -77,7 +83,7 @@ test('the table holds without free space, and rights can still be revoked', asyn
   const world = await accessWorld({ nodes: 1 });
   const callers = await callersOf(world);
   const { disk } = world.cluster.machines[0] ?? expect.fail();
-  disk.capacityBytes = disk.usedBytes() + 1_000_000;
+  disk.capacityBytes = disk.usedBytes() + 1_000;
   await world.cluster.advance(1_000);
   expect(await codeOf(world.admin.put('t/key', '2'))).toBe('NO_SPACE');
   expect(await violationsOf(callers.slice(0, 3), ['NO_SPACE'])).toEqual([]);
@@ -100,7 +106,10 @@ test('the table holds after a restore, which keeps passwords but no tokens', asy
   expect(await root.access.table()).toEqual(table);
   const again: Caller[] = [{ name: 'guest', kv: cluster.client(), has: undefined }];
   for (const caller of callers.slice(1, 3)) {
-    again.push({ ...caller, kv: cluster.client({ token: (await root.access.createToken(caller.name)).token }) });
+    again.push({
+      ...caller,
+      kv: cluster.client({ token: (await root.access.createToken(caller.name)).token }),
+    });
   }
   expect(await violationsOf(again)).toEqual([]);
 });
@@ -113,15 +122,21 @@ test('without a quorum a node serves nothing of the table, but still reports its
   for (const node of cluster.nodes) if (node !== survivor) cluster.kill(node);
   await cluster.advance(5_000);
   const rows = rightsTable.filter(({ name }) => name !== 'watch');
-  const codes = await Promise.all(callers.slice(0, 3).flatMap(({ kv }) => rows.map(({ call }) => codeOf(call(kv)))));
+  const codes = await Promise.all(
+    callers.slice(0, 3).flatMap(({ kv }) => rows.map(({ call }) => codeOf(call(kv)))),
+  );
   expect(codes.filter((code) => !['UNAVAILABLE', 'TIMEOUT', 'DENIED'].includes(code))).toEqual([]);
   const revisionsSeenBy = async (kv: KvorumClient): Promise<unknown[]> =>
-    kv.status().then(({ nodes }) => nodes.flatMap(({ revision }) => revision ?? []), () => []);
+    kv.status().then(
+      ({ nodes }) => nodes.flatMap(({ revision }) => revision ?? []),
+      () => [],
+    );
   expect(await revisionsSeenBy(admin)).toHaveLength(1);
   expect(await revisionsSeenBy(cluster.client())).toEqual([]);
 });
 
 test('a stream topic without a rule needs root, and a scrub needs operate', () => {
-  const privilegeOf = (topic: string): string => rightsOf({ kind: 'openStream', topic, argument: new Uint8Array() }).privilege;
+  const privilegeOf = (topic: string): string =>
+    rightsOf({ kind: 'openStream', topic, argument: new Uint8Array() }).privilege;
   expect([privilegeOf('future'), privilegeOf('scrub')]).toEqual(['root', 'operate']);
 });

@@ -10,7 +10,7 @@ import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { header } from '../backup/samples.js';
 import { save } from '../kv/backup-source.js';
-import { Bench, bytes, closeSession, command, put } from '../kv/helpers.js';
+import { Bench, bytes, closeSession, command, machineOf, put } from '../kv/helpers.js';
 import { AccessBench, readRole, tokenOf, userWith } from './bench.js';
 
 const enable: AccessChange = { kind: 'enable' };
@@ -22,7 +22,10 @@ const attach = (key: string, leaseId: number) => ({ kind: 'put', key, value: byt
 
 function benchWithAda(): AccessBench {
   const bench = new AccessBench();
-  bench.change(readRole('r', 'a', true), userWith('ada', 'r'), password(hash), { kind: 'createToken', token: tokenOf('ada', 1) });
+  bench.change(readRole('r', 'a', true), userWith('ada', 'r'), password(hash), {
+    kind: 'createToken',
+    token: tokenOf('ada', 1),
+  });
   bench.one({ kind: 'login', token: tokenOf('ada', 2, { isLogin: true }), passwordHash: hash });
   return bench;
 }
@@ -43,7 +46,11 @@ describe('a write', () => {
       bench.change(userWith('bob'), enable);
       const write = bench.commandOf('ada', put('a', '1'));
       expect(bench.change(...changes)).toBe('OK');
-      expect([changes, bench.one(write).code, bench.machine.get('a')]).toEqual([changes, 'UNAVAILABLE', undefined]);
+      expect([changes, bench.one(write).code, bench.machine.get('a')]).toEqual([
+        changes,
+        'UNAVAILABLE',
+        undefined,
+      ]);
       const authorization = { accessRevision: bench.machine.access.state.accessRevision, isRoot: false };
       expect(bench.one({ ...write, authorization } as typeof write).code).toBe('OK');
     }
@@ -61,7 +68,10 @@ describe('a write', () => {
     const bench = benchWithAda();
     bench.change(enable);
     const write = bench.commandOf('ada', put('a', '1'));
-    bench.change(readRole('s', 'b'), userWith('ada', 'r', 's'), userWith('bob'), { kind: 'createToken', token: tokenOf('bob', 3) });
+    bench.change(readRole('s', 'b'), userWith('ada', 'r', 's'), userWith('bob'), {
+      kind: 'createToken',
+      token: tokenOf('bob', 3),
+    });
     expect(bench.one(write).code).toBe('OK');
   });
 });
@@ -72,19 +82,35 @@ describe('with access control on', () => {
     bench.as('anonymous', grant(1));
     bench.as('ada', grant(2));
     bench.change(enable);
-    const inTransaction: ClientOperation = { kind: 'transaction', compare: [], success: [attach('a', 1)], failure: [] };
-    expect([attach('a', 1), inTransaction, revoke(1)].map((one) => bench.as('ada', one))).toEqual(['DENIED', 'DENIED', 'DENIED']);
+    const inTransaction: ClientOperation = {
+      kind: 'transaction',
+      compare: [],
+      success: [attach('a', 1)],
+      failure: [],
+    };
+    expect([attach('a', 1), inTransaction, revoke(1)].map((one) => bench.as('ada', one))).toEqual([
+      'DENIED',
+      'DENIED',
+      'DENIED',
+    ]);
     expect(bench.one(bench.commandOf('ada', { kind: 'keepLeases', leaseIds: [1] })).count).toBe(1);
-    expect([bench.as('anonymous', revoke(2)), bench.as('anonymous', revoke(1)), bench.as('admin', revoke(2))]).toEqual(['DENIED', 'OK', 'OK']);
+    expect([
+      bench.as('anonymous', revoke(2)),
+      bench.as('anonymous', revoke(1)),
+      bench.as('admin', revoke(2)),
+    ]).toEqual(['DENIED', 'OK', 'OK']);
   });
 
   test('a shared lease needs write access to all its keys', () => {
     const bench = benchWithAda();
     bench.change(enable);
-    for (const leaseId of [1, 2]) bench.as('admin', { kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true });
+    for (const leaseId of [1, 2])
+      bench.as('admin', { kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true });
     bench.as('admin', attach('a1', 1));
     bench.as('admin', attach('b', 2));
-    expect([attach('a2', 2), revoke(2), attach('a2', 1), revoke(1)].map((one) => bench.as('ada', one))).toEqual(['DENIED', 'DENIED', 'OK', 'OK']);
+    expect(
+      [attach('a2', 2), revoke(2), attach('a2', 1), revoke(1)].map((one) => bench.as('ada', one)),
+    ).toEqual(['DENIED', 'DENIED', 'OK', 'OK']);
   });
 
   test('a user gets only its share of sessions and leases, also after a restart', () => {
@@ -93,7 +119,10 @@ describe('with access control on', () => {
     expect([bench.as('ada', grant(1), 's1'), bench.as('ada', put('a', ''), 's2')]).toEqual(['OK', 'OK']);
     bench.write();
     bench.restart();
-    expect([bench.as('ada', grant(2), 's1'), bench.as('ada', put('a', ''), 's3')]).toEqual(['LEASE_LIMIT', 'SESSION_LIMIT']);
+    expect([bench.as('ada', grant(2), 's1'), bench.as('ada', put('a', ''), 's3')]).toEqual([
+      'LEASE_LIMIT',
+      'SESSION_LIMIT',
+    ]);
     expect(bench.as('admin', grant(3), 's4')).toBe('OK');
     bench.as('ada', revoke(1), 's1');
     bench.as('ada', closeSession, 's1');
@@ -103,7 +132,9 @@ describe('with access control on', () => {
   test('the default share is a quarter of the sessions', () => {
     const bench = benchWithAda();
     bench.change(enable);
-    const results = bench.entry(...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', revoke(1), `s${i}`)));
+    const results = bench.entry(
+      ...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', revoke(1), `s${i}`)),
+    );
     expect(results.findIndex(({ code }) => code === 'SESSION_LIMIT')).toBe(2_500);
   });
 });
@@ -112,19 +143,31 @@ describe('a login', () => {
   test('fails if the password has changed since it was checked', () => {
     const bench = benchWithAda();
     bench.change(password('q'.repeat(hash.length)));
-    expect(bench.one({ kind: 'login', token: tokenOf('ada', 3, { isLogin: true }), passwordHash: hash }).code).toBe('DENIED');
+    expect(
+      bench.one({ kind: 'login', token: tokenOf('ada', 3, { isLogin: true }), passwordHash: hash }).code,
+    ).toBe('DENIED');
     expect([...bench.machine.access.tokens.keys()]).toEqual([tokenOf('ada', 1).id]);
   });
 
   test('replaces expired tokens, and then the oldest login', () => {
     const bench = benchWithAda();
     const login = (number: number, expiresMs = 0) =>
-      ({ kind: 'login', token: tokenOf('ada', number, { isLogin: true, createdMs: number, expiresMs }), passwordHash: hash }) as const;
+      ({
+        kind: 'login',
+        token: tokenOf('ada', number, { isLogin: true, createdMs: number, expiresMs }),
+        passwordHash: hash,
+      }) as const;
     bench.one(login(3, 4));
     bench.nowMs = 10;
     bench.entry(...Array.from({ length: accessLimits.userLoginsMax }, (_, i) => login(10 + i)));
     const { tokens } = bench.machine.access;
-    expect([tokens.size, ...[1, 2, 3, 10].map((number) => tokens.has(tokenOf('ada', number).id))]).toEqual([1_001, true, false, false, true]);
+    expect([tokens.size, ...[1, 2, 3, 10].map((number) => tokens.has(tokenOf('ada', number).id))]).toEqual([
+      1_001,
+      true,
+      false,
+      false,
+      true,
+    ]);
   });
 });
 
@@ -141,7 +184,13 @@ describe('the table', () => {
       expect(restarting.change(...changes)).toBe(steady.change(...changes));
       restarting.write();
       restarting.restart();
-      const [a, b] = [steady, restarting].map(({ machine: { access, stateHash } }) => [stateHash, access.state, access.users, access.roles, access.tokens]);
+      const [a, b] = [steady, restarting].map(({ machine: { access, stateHash } }) => [
+        stateHash,
+        access.state,
+        access.users,
+        access.roles,
+        access.tokens,
+      ]);
       expect(b).toEqual(a);
     }
     expect([...steady.machine.access.users.keys()].sort()).toEqual(['admin', 'bob', 'zoe']);
@@ -149,11 +198,20 @@ describe('the table', () => {
 
   test('cannot be changed below format level 8', () => {
     const bench = new Bench();
+    bench.machine = machineOf(bench.store);
+    bench.machine.load(() => undefined);
+    bench.store.drain();
     bench.one({ kind: 'raiseFormat', level: 7 });
     expect(bench.run({ kind: 'changeAccess', changes: [userWith('ada')] }).code).toBe('UNSUPPORTED');
     const times = { clusterTimeMs: 1, wallTimeMs: 1 };
     const stamped = (level: number) =>
-      encodeEntryPayload(times, level, [encodeCommand(command(put('a', ''), 1))], [undefined], [{ accessRevision: 1, isRoot: false }]);
+      encodeEntryPayload(
+        times,
+        level,
+        [encodeCommand(command(put('a', ''), 1))],
+        [undefined],
+        [{ accessRevision: 1, isRoot: false }],
+      );
     expect(() => checkEntryPayload(stamped(7), thisSoftware)).toThrow('unknown kind 2');
     checkEntryPayload(stamped(8), thisSoftware);
   });
@@ -172,7 +230,13 @@ describe('the table', () => {
 
 test('access commands survive encoding, and every truncation is rejected', () => {
   const token = tokenOf('ada', 1, { note: 'é', expiresMs: 2 ** 52 + 1 });
-  const changes = [enable, readRole('r', '\xff'), userWith('ada', 'r'), password(hash), { kind: 'createToken', token } as const];
+  const changes = [
+    enable,
+    readRole('r', '\xff'),
+    userWith('ada', 'r'),
+    password(hash),
+    { kind: 'createToken', token } as const,
+  ];
   const login = { kind: 'login', token: { ...token, isLogin: true }, passwordHash: hash } as const;
   for (const one of [command({ kind: 'changeAccess', changes, ifVersion: 3 }, 1), login]) {
     const encoded = encodeCommand(one);

@@ -1,5 +1,6 @@
 // Lists all mutants, and those planned for features that do not exist yet.
 
+import { accessMutants } from './access.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
@@ -67,6 +68,7 @@ export const mutants: readonly Mutant[] = [
   ...taskMutants,
   ...httpMutants,
   ...etcdStateMutants,
+  ...accessMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];

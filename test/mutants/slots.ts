@@ -28,8 +28,8 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: 'this.openCount--;\n      this.freeSlot(session);',
-        replace: 'this.openCount--;',
+        find: 'this.countOpen(session, -1);\n      this.freeSlot(session);',
+        replace: 'this.countOpen(session, -1);',
       },
     ],
   },

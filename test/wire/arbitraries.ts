@@ -542,6 +542,7 @@ export const serverFrameOf = {
     principal: ascii,
     user: optionalName,
     exists: fc.boolean(),
+    wallTimeMs: uint,
     roles: accessNames,
     tokenId: fc.option(tokenId, { nil: undefined }),
     expiresMs: uint,

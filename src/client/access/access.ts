@@ -117,13 +117,12 @@ export class AccessClient implements Access {
   async createToken(user: string, options?: CreateTokenOptions): Promise<NewToken> {
     const call = this.#begin('createToken', options, ['ttlMs', 'note']);
     const { ttlMs, note = '' } = call.options;
-    const createdMs = Math.floor(this.#clock.wallMs());
-    const expiresMs =
-      ttlMs === undefined
-        ? undefined
-        : createdMs + given.integerOf(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
+    if (ttlMs !== undefined) given.integerOf(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
     const { text, id, sha256 } = mintToken({ bytes: (length) => this.#clock.randomBytes(length) });
     const names = { id, user: given.nameOf(user, 'user'), note: given.textOf(note, 'note') };
+    // Nodes check the expiry, so it must not depend on this machine's clock.
+    const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readAt(0) });
+    const expiresMs = ttlMs === undefined ? undefined : createdMs + ttlMs;
     const token = { ...names, sha256, createdMs, expiresMs: expiresMs ?? 0, isLogin: false };
     await this.#change(call, [{ kind: 'createToken', token }]);
     return { token: text, id, user, expiresMs };

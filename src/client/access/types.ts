@@ -115,7 +115,7 @@ export interface AccessChangeOptions extends CallOptions {
 
 /** Options of `createToken`. */
 export interface CreateTokenOptions extends CallOptions {
-  /** How long the token is valid, by the wall clock; at least 1,000. Default: until it is revoked. */
+  /** How long the token is valid, by the nodes' wall clocks; at least 1,000. Default: until it is revoked. */
   readonly ttlMs?: number | undefined;
   /** What the token is for; at most 255 bytes. */
   readonly note?: string | undefined;

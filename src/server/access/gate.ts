@@ -107,7 +107,8 @@ export class AccessGate implements AccessChecks {
   }
 
   query(frame: AccessQuery, principal: Principal): AccessQueryResponse {
-    return accessResponse(this.options.table, frame, principal);
+    const { table, clock } = this.options;
+    return accessResponse(table, frame, principal, Math.floor(clock.wallMs()));
   }
 
   /** Called after entries were applied, and before any stream is given their changes. */

@@ -18,14 +18,19 @@ type Table = AuthorizerOptions['table'];
 /** The bytes that each encoded value counts for. A page then also stays within the limit on values. */
 const valueBytes = 32;
 
-export function accessResponse(table: Table, frame: AccessQuery, principal: Principal): AccessQueryResponse {
+export function accessResponse(
+  table: Table,
+  frame: AccessQuery,
+  principal: Principal,
+  wallTimeMs: number,
+): AccessQueryResponse {
   switch (frame.kind) {
     case 'listAccess':
       return pageOf(table, frame);
     case 'explainAccess':
       return { kind: 'accessExplained', requestId: frame.requestId, ...explain(table, frame, principal) };
     case 'whoami':
-      return identityOf(table, frame, principal);
+      return { ...identityOf(table, frame, principal), wallTimeMs };
     default:
       return assertNever(frame);
   }
@@ -90,7 +95,11 @@ function take<T>(
   return { items, more: items.length < rest.length };
 }
 
-function identityOf(table: AccessView, { requestId }: WhoamiRequest, principal: Principal): IdentityResponse {
+function identityOf(
+  table: AccessView,
+  { requestId }: WhoamiRequest,
+  principal: Principal,
+): Omit<IdentityResponse, 'wallTimeMs'> {
   const { name, tokenId } = principal;
   const user = userNameOf(name);
   const found = table.users.get(user ?? '');

@@ -400,6 +400,8 @@ const identity = frame(23, 'identity', {
   tokenId: optional(tokenId),
   /** 0 without a token, or if it never expires. */
   expiresMs: count,
+  /** The node's wall clock, by which it checks whether tokens have expired. */
+  wallTimeMs: count,
 });
 export type IdentityResponse = FrameOf<typeof identity>;
 
