@@ -106,7 +106,7 @@ describe('a follower', () => {
         async Added({ data }, { tx }) {
           const total = Number((await tx.get('total'))?.text() ?? 0);
           if (++runs === 1) await kv.put('total', '100');
-          if (runs === 2) await compactAll(kv).then(() => tx.get('other'));
+          if (runs === 3) await compactAll(kv).then(() => tx.get('other'));
           tx.put('total', String(total + data.n));
         },
       });
