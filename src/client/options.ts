@@ -84,7 +84,7 @@ export interface ConnectOptions {
   readonly lazy?: boolean | undefined;
   /**
    * Connect only to `endpoints`, not to the addresses that members advertise. Use it with proxies or
-   * forwarded ports, and list every node. Default false.
+   * forwarded ports. One endpoint is enough, because its node relays to the leader. Default false.
    */
   readonly endpointsOnly?: boolean | undefined;
   /**
