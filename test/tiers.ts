@@ -47,6 +47,7 @@ export const slowFiles: readonly string[] = [
   'test/kit/task/races.test.ts',
   'test/kit/task/saga.test.ts',
   'test/kit/task/workloads.test.ts',
+  'test/gateway/etcd/auth.test.ts',
   'test/mutants/hunt.test.ts',
   'test/server/anonymous-leases.test.ts',
   'test/server/corruption.test.ts',

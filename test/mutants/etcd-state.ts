@@ -1,8 +1,10 @@
-// Mutants of the state machine's support for the etcd API.
+// Mutants of the state machine's support for the etcd API, and of that API's locks and authentication.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
 const level = (name: string): KillingTest => ({ file: 'test/kv/etcd-level.test.ts', name });
+const concurrency = (name: string): KillingTest => ({ file: 'test/gateway/etcd/concurrency.test.ts', name });
+const auth = (name: string): KillingTest => ({ file: 'test/gateway/etcd/auth.test.ts', name });
 
 export const etcdStateMutants: readonly Mutant[] = [
   {
@@ -108,6 +110,70 @@ export const etcdStateMutants: readonly Mutant[] = [
     test: level('a count over several slices is exact while keys change and are flushed'),
     edits: [
       { file: 'kv/reading/count.ts', find: 'if (!isRecent || isEmpty(span)', replace: 'if (isEmpty(span)' },
+    ],
+  },
+  {
+    id: 'ES11',
+    name: 'an etcd lock is granted without looking at older keys',
+    test: concurrency('a native lock and an etcd lock of the same name exclude each other'),
+    edits: [
+      {
+        file: 'gateway/etcd/concurrency/queue.ts',
+        find: 'if (predecessor === undefined) return',
+        replace: 'if (predecessor === undefined || revision > 0) return',
+      },
+    ],
+  },
+  {
+    id: 'ES12',
+    name: 'a cancelled lock call deletes the key that its retry waits with',
+    test: concurrency(
+      'a cancelled call leaves the queue, unless a retry through another node has taken over its key',
+    ),
+    edits: [
+      {
+        file: 'gateway/etcd/concurrency/queue.ts',
+        find: "key, condition: { kind: 'modRevision', revision } }",
+        replace: 'key }',
+      },
+    ],
+  },
+  {
+    id: 'ES13',
+    name: 'a waiter does not notice that its own key is gone',
+    test: concurrency(
+      'a waiter whose lease has ended is not granted the lock, and its successor waits for the holder',
+    ),
+    edits: [
+      {
+        file: 'gateway/etcd/concurrency/queue.ts',
+        find: '[keySpanOf(predecessor.key), keySpanOf(key)]',
+        replace: '[keySpanOf(predecessor.key)]',
+      },
+    ],
+  },
+  {
+    id: 'ES14',
+    name: 'a write is applied although its response may not be read',
+    test: auth('a write whose response would read without the right is refused before it takes effect'),
+    edits: [
+      {
+        file: 'gateway/etcd/auth/caller.ts',
+        find: "{ operation: 'range', privilege: 'user', keys }",
+        replace: "{ operation: 'range', privilege: 'user', keys: keys.slice(0, 0) }",
+      },
+    ],
+  },
+  {
+    id: 'ES15',
+    name: 'the status and the members are served without a user',
+    test: auth('authentication can be enabled only with a root user, and then needs a login'),
+    edits: [
+      {
+        file: 'gateway/etcd/auth/caller.ts',
+        find: 'if (principal !== anonymous && !servedLocally.test(name)) return principal;',
+        replace: 'if (servedLocally.test(name)) return principal;',
+      },
     ],
   },
 ];

@@ -98,7 +98,9 @@ export class Dispatcher implements EtcdServer {
     const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdLevel && cluster.revision > 0;
     if (!isPrepared) await this.checkFormatLevel(call);
     if (authenticate !== undefined) call.principal = await authenticate(name, call);
-    if (!isPrepared && context.cluster().revision === 0) await this.beginRevisions(call);
+    // A client that is logging in has no right to write yet.
+    const mayWrite = name !== 'Auth.Authenticate';
+    if (!isPrepared && mayWrite && context.cluster().revision === 0) await this.beginRevisions(call);
   }
 
   private async awaitLeader(call: EtcdCall): Promise<void> {

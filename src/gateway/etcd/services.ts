@@ -1,7 +1,8 @@
 // Assembles the services of the etcd API over one backend.
 
 import type { Backend } from '../backend.js';
-import { authService } from './auth.js';
+import { authenticate } from './auth/caller.js';
+import { authService } from './auth/service.js';
 import { clusterService } from './cluster.js';
 import { electionService } from './concurrency/election.js';
 import { lockService } from './concurrency/lock.js';
@@ -33,5 +34,10 @@ export function createEtcdServer(
     ...authService(context),
     ...healthService(context),
   };
-  return new Dispatcher({ context, handlers, onInternalError });
+  return new Dispatcher({
+    context,
+    handlers,
+    authenticate: (name, call) => authenticate(context, name, call),
+    onInternalError,
+  });
 }

@@ -1,5 +1,6 @@
 // etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
 
+import { checkMayRead } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { RequestOf, ResponseOf } from '../proto/methods.js';
@@ -89,6 +90,7 @@ export class KvService {
   async put(request: RequestOf<'KV.Put'>, call: EtcdCall): Promise<ResponseOf<'KV.Put'>> {
     const { context } = this;
     const operation = putOperationOf(context, request);
+    if (request.prev_kv) await checkMayRead(context, call, [spanOf(request.key, '')]);
     if (request.prev_kv) checkNotLagging(context);
     const { revision } = await context.backend
       .execute({ kind: 'write', operation }, context.step(call))
@@ -110,6 +112,7 @@ export class KvService {
     const span = spanOf(request.key, request.range_end);
     if (span === undefined)
       return { header: context.header(await context.backend.readIndex(context.step(call))) };
+    if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
     const command = { kind: 'write', operation: deleteOperationOf(span) } as const;
     const { revision, count: deleted } = await context.backend.execute(command, context.step(call));

@@ -3,13 +3,15 @@
 // writes of the steps before it, never the present.
 
 import { assertNever } from '../../../base/assert.js';
-import type { Revision } from '../../../kv/commands.js';
+import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { checkMayRead } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allHold } from './compare.js';
 import type { Counts } from './counts.js';
+import { spanOf } from './keys.js';
 import { rangeResponseOf, readRange, viewFor } from './range.js';
 import { allLeaves, operationOf, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, View } from './view.js';
@@ -52,7 +54,10 @@ async function write(
   call: EtcdCall,
 ): Promise<TxnResponse> {
   const command = { kind: 'transaction', operation: operationOf(plan) } as const;
-  if (leaves.some(needsRead)) checkNotLagging(context);
+  if (leaves.some(needsRead)) {
+    await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
+    checkNotLagging(context);
+  }
   const { revision, path, results } = await context.backend
     .execute(command, context.step(call))
     .catch(rethrowPutError);
@@ -71,6 +76,11 @@ async function write(
     ? readAfterWrite(context, call, revision, respond)
     : respond());
   return { ...response, header };
+}
+
+function spanOfStep(step: LeafStep): KeySpan | undefined {
+  if (step.kind === 'range') return spanOf(step.request.key, step.request.range_end);
+  return step.kind === 'put' ? spanOf(step.operation.key, '') : step.span;
 }
 
 function needsRead(step: LeafStep): boolean {

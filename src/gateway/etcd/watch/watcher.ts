@@ -5,6 +5,7 @@ import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { subMax } from '../../../kv/records/schema.js';
 import type { WatchEvent, WatchHandle, WatchReader } from '../../backend.js';
+import { hasLostToken } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
@@ -140,8 +141,17 @@ export class Watcher implements WatchReader, Assembler {
     const isOfThisWatch =
       status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.RESOURCE_EXHAUSTED;
     if (!isOfThisWatch) return owner.fail(etcdErrors.stopped);
-    if (this.onAnswered === undefined) return this.cancel({ cancel_reason: status.message });
-    owner.refuse(status.message);
+    if (owner.call.principal.tokenId === undefined) return this.reject(status.message);
+    // A client resumes an ended stream with a new token, but gives up a watch that is cancelled.
+    void hasLostToken(owner.context, owner.call).then((isLost) => {
+      if (isLost) owner.fail(etcdErrors.stopped);
+      else if (!this.isClosed) this.reject(status.message);
+    });
+  }
+
+  private reject(reason: string): void {
+    if (this.onAnswered === undefined) return this.cancel({ cancel_reason: reason });
+    this.owner.refuse(reason);
     this.close();
   }
 

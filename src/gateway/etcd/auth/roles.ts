@@ -1,0 +1,99 @@
+// The calls of etcd's Auth service that manage roles and their permissions. The role `root` is built in: it
+// always exists and allows everything.
+
+import { prefixEnd } from '../../../base/bytes.js';
+import { rootRole, type Grant, type Role } from '../../../kv/access/model.js';
+import type { EtcdContext } from '../context.js';
+import type { Message } from '../proto/schema.js';
+import type { Handlers } from '../service.js';
+import { authErrors, changeTable, readTable, type Table } from './table.js';
+import { withoutRole } from './users.js';
+
+type Permission = Message<'Permission'>;
+type Range = Pick<Permission, 'key' | 'range_end'>;
+
+const rootPermission: Permission = { permType: 'READWRITE', key: '', range_end: '\0' };
+
+export function roleHandlers(context: EtcdContext): Handlers {
+  return {
+    'Auth.RoleAdd': ({ name }, call) =>
+      changeTable(context, call, ({ roles }) => {
+        if (name === '') throw authErrors.roleEmpty;
+        if (roles.some((role) => role.name === name)) throw authErrors.roleExists;
+        return name === rootRole ? [] : [{ kind: 'putRole', name, grants: [], verbs: [] }];
+      }),
+    'Auth.RoleDelete': ({ role }, call) =>
+      changeTable(context, call, (table) => {
+        if (role !== rootRole) return [{ kind: 'removeRole', name: roleOf(table, role).name }];
+        if (table.isEnabled) throw authErrors.invalidManagement;
+        return rootsOf(table).map((user) => withoutRole(user, rootRole));
+      }),
+    'Auth.RoleGrantPermission': ({ name, perm }, call) =>
+      changeTable(context, call, (table) => {
+        if (perm === undefined) throw authErrors.permissionNotGiven;
+        const grant = grantOf(perm);
+        if (name === rootRole) return [];
+        const role = roleOf(table, name);
+        return [{ kind: 'putRole', ...role, grants: [...grantsExcept(role, perm), grant] }];
+      }),
+    'Auth.RoleRevokePermission': (request, call) =>
+      changeTable(context, call, (table) => {
+        if (request.role === rootRole) throw authErrors.invalidManagement;
+        const role = roleOf(table, request.role);
+        const grants = grantsExcept(role, request);
+        if (grants.length === role.grants.length) throw authErrors.permissionNotGranted;
+        return [{ kind: 'putRole', ...role, grants }];
+      }),
+    'Auth.RoleGet': async ({ role }, call) => {
+      const table = await readTable(context, call);
+      const perm = role === rootRole ? [rootPermission] : roleOf(table, role).grants.map(permissionOf);
+      return {
+        header: context.header(),
+        perm: perm.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)),
+      };
+    },
+    'Auth.RoleList': async (_request, call) => {
+      const table = await readTable(context, call);
+      const names = table.roles.map(({ name }) => name);
+      return {
+        header: context.header(),
+        roles: rootsOf(table).length > 0 ? [...names, rootRole].sort() : names,
+      };
+    },
+  };
+}
+
+function roleOf({ roles }: Table, name: string): Role {
+  const role = roles.find((one) => one.name === name);
+  if (role === undefined) throw authErrors.roleNotFound;
+  return role;
+}
+
+function rootsOf({ users }: Table): Table['users'] {
+  return users.filter(({ roles }) => roles.includes(rootRole));
+}
+
+function grantOf({ permType, key, range_end: end }: Permission): Grant {
+  const rights = {
+    read: permType === 'READ' || permType === 'READWRITE',
+    write: permType === 'WRITE' || permType === 'READWRITE',
+  };
+  if (end === '') return { form: 'key', start: key, end: undefined, ...rights };
+  // etcd's clients write "all keys" as the range from `\0`, because a key is never empty.
+  if (end === '\0') return { form: 'range', start: key === '\0' ? '' : key, end: undefined, ...rights };
+  return { form: 'range', start: key, end, ...rights };
+}
+
+function permissionOf({ form, start, end, read, write }: Grant): Permission {
+  const permType = read && write ? 'READWRITE' : read ? 'READ' : 'WRITE';
+  if (form === 'key') return { permType, key: start, range_end: '' };
+  return { permType, key: start || '\0', range_end: (form === 'prefix' ? prefixEnd(start) : end) ?? '\0' };
+}
+
+/** The role's grants, without those on exactly this range. */
+function grantsExcept({ grants }: Role, { key, range_end: end }: Range): Grant[] {
+  return grants.filter((grant) => {
+    const other = permissionOf(grant);
+    return other.key !== (key || '\0') || other.range_end !== end;
+  });
+}

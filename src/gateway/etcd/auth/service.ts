@@ -1,0 +1,51 @@
+// etcd's Auth service, on the users, roles and tokens of access control.
+
+import { KvorumError } from '../../../base/errors.js';
+import { uriOf } from '../../../certificates/identity.js';
+import { rootRole, type AccessChange } from '../../../kv/access/model.js';
+import type { EtcdContext } from '../context.js';
+import { etcdErrors } from '../errors.js';
+import type { Handlers } from '../service.js';
+import { addressOf } from './caller.js';
+import { roleHandlers } from './roles.js';
+import { authErrors, changeTable, readTable, type Table } from './table.js';
+import { rootUser, userHandlers } from './users.js';
+
+/**
+ * Only a root user may enable access control, but an etcd client cannot log in before it is on. The call acts
+ * as the user `root` instead. That gives no caller a new right: while access control is off, any client can
+ * create a token for that user.
+ */
+const enabler = { name: uriOf({ cluster: 'etcd', kind: 'user', name: rootUser }) };
+
+export function authService(context: EtcdContext): Handlers {
+  const { backend } = context;
+  return {
+    ...userHandlers(context),
+    ...roleHandlers(context),
+    'Auth.AuthEnable': (_request, call) => changeTable(context, call, enabling, enabler),
+    'Auth.AuthDisable': (_request, call) =>
+      changeTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
+    'Auth.AuthStatus': async (_request, call) => {
+      const { isEnabled, version } = await readTable(context, call);
+      return { header: context.header(), enabled: isEnabled, authRevision: version };
+    },
+    'Auth.Authenticate': async ({ name, password }, call) => {
+      // A client that has credentials continues without a token on this error, so it must not be out of date.
+      if (backend.isAccessEnabled() !== true) await backend.readIndex(context.step(call));
+      if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
+      const { token } = await backend.login(name, password, addressOf(call)).catch((error: unknown) => {
+        throw KvorumError.is(error, 'DENIED') ? etcdErrors.authFailed : error;
+      });
+      return { header: context.header(), token };
+    },
+  };
+}
+
+function enabling({ isEnabled, users }: Table): AccessChange[] {
+  if (isEnabled) return [];
+  const root = users.find(({ name }) => name === rootUser);
+  if (root === undefined) throw authErrors.rootUserMissing;
+  if (!root.roles.includes(rootRole)) throw authErrors.rootRoleMissing;
+  return [{ kind: 'enable' }];
+}

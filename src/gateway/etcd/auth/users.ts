@@ -1,0 +1,120 @@
+// The calls of etcd's Auth service that manage users.
+
+import { toBytes, type ByteString } from '../../../base/bytes.js';
+import { hashPassword, saltBytes } from '../../../certificates/passwords.js';
+import { accessLimits, rootRole, userNameOf, type AccessChange } from '../../../kv/access/model.js';
+import type { EtcdContext } from '../context.js';
+import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
+import type { Handlers } from '../service.js';
+import { authErrors, changeTable, readTable, type Table } from './table.js';
+
+export const rootUser = 'root';
+const hashesWaitingMax = 16;
+const hashedPasswordRefused = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  'kvorum: hashed passwords are not supported; send the password itself',
+);
+const passwordTooLong = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  `kvorum: a password may have at most ${accessLimits.passwordBytesMax} bytes`,
+);
+
+export function userHandlers(context: EtcdContext): Handlers {
+  const hasher = new PasswordHasher(context);
+  return {
+    'Auth.UserAdd': (request, call) =>
+      changeTable(context, call, async ({ users }) => {
+        const { name } = request;
+        if (name === '') throw etcdErrors.userEmpty;
+        if (users.some((user) => user.name === name)) throw authErrors.userExists;
+        const add = { kind: 'putUser', name, roles: [], limits: {} } as const;
+        const passwordHash = request.options?.no_password === true ? undefined : await hasher.hash(request);
+        return passwordHash === undefined ? [add] : [add, { kind: 'setPassword', name, passwordHash }];
+      }),
+    'Auth.UserChangePassword': (request, call) =>
+      changeTable(context, call, async (table) => [
+        {
+          kind: 'setPassword',
+          name: userOf(table, request.name).name,
+          passwordHash: await hasher.hash(request),
+        },
+      ]),
+    'Auth.UserDelete': ({ name }, call) =>
+      changeTable(context, call, (table) => {
+        if (table.isEnabled && name === rootUser) throw authErrors.invalidManagement;
+        return [{ kind: 'removeUser', name: userOf(table, name).name }];
+      }),
+    'Auth.UserGrantRole': ({ user: name, role }, call) =>
+      changeTable(context, call, (table) => {
+        const user = userOf(table, name);
+        if (role !== rootRole && !table.roles.some((one) => one.name === role)) throw authErrors.roleNotFound;
+        return user.roles.includes(role) ? [] : [withRoles(user, [...user.roles, role].sort())];
+      }),
+    'Auth.UserRevokeRole': ({ name, role }, call) =>
+      changeTable(context, call, (table) => {
+        if (table.isEnabled && name === rootUser && role === rootRole) throw authErrors.invalidManagement;
+        const user = userOf(table, name);
+        if (!user.roles.includes(role)) throw authErrors.roleNotGranted;
+        return [withoutRole(user, role)];
+      }),
+    'Auth.UserGet': async ({ name }, call) => {
+      // As in etcd, every user may read its own roles.
+      const isSelf = name === userNameOf(call.principal.name);
+      const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.step(call)) : undefined;
+      const { roles } = self?.exists === true ? self : userOf(await readTable(context, call), name);
+      return { header: context.header(), roles };
+    },
+    'Auth.UserList': async (_request, call) => {
+      const { users } = await readTable(context, call);
+      return { header: context.header(), users: users.map(({ name }) => name) };
+    },
+  };
+}
+
+type User = Table['users'][number];
+
+function userOf({ users }: Table, name: string): User {
+  const user = users.find((one) => one.name === name);
+  if (user === undefined) throw authErrors.userNotFound;
+  return user;
+}
+
+function withRoles({ name, limits }: User, roles: readonly string[]): AccessChange {
+  return { kind: 'putUser', name, roles, limits };
+}
+
+export function withoutRole(user: User, role: string): AccessChange {
+  return withRoles(
+    user,
+    user.roles.filter((one) => one !== role),
+  );
+}
+
+/** Hashes one password at a time, because the log's syncs use the same thread pool. */
+class PasswordHasher {
+  private readonly context: EtcdContext;
+  private last: Promise<unknown> = Promise.resolve();
+  private waiting = 0;
+
+  constructor(context: EtcdContext) {
+    this.context = context;
+  }
+
+  /** Resolves with `undefined` for an empty password, with which no login is possible. */
+  async hash(request: {
+    readonly password: string;
+    readonly hashedPassword: string;
+  }): Promise<ByteString | undefined> {
+    const password = toBytes(request.password);
+    if (request.hashedPassword !== '') throw hashedPasswordRefused;
+    if (password.length > accessLimits.passwordBytesMax) throw passwordTooLong;
+    if (password.length === 0) return undefined;
+    if (this.waiting >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
+    this.waiting++;
+    const hashing = this.last.then(() =>
+      hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)),
+    );
+    this.last = hashing.catch(() => undefined).then(() => this.waiting--);
+    return hashing;
+  }
+}

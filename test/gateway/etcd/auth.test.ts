@@ -1,0 +1,123 @@
+// etcd's Auth service through a follower, in virtual time. The tests build on each other.
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { followerOf } from '../backends.js';
+import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
+
+let cluster: TestCluster;
+let node: EtcdNode;
+let root: { token: string };
+let ada: { token: string };
+
+beforeAll(async () => {
+  cluster = await testCluster({ seed: 9 });
+  node = new EtcdNode(cluster, followerOf(cluster));
+});
+afterAll(() => cluster.close());
+
+const denied = '7 etcdserver: permission denied';
+const login = async (name: string, password: string) => ({
+  token: (await node.call('Auth.Authenticate', { name, password })).token,
+});
+
+test('authentication can be enabled only with a root user, and then needs a login', async () => {
+  expect(await statusOf(login('root', 'secret'))).toBe('9 etcdserver: authentication is not enabled');
+  expect(await statusOf(node.call('Auth.AuthEnable', {}))).toBe('9 etcdserver: root user does not exist');
+  await node.call('Auth.UserAdd', { name: 'root', password: 'secret' });
+  expect(await statusOf(node.call('Auth.UserAdd', { name: 'root' }))).toBe(
+    '9 etcdserver: user name already exists',
+  );
+  expect(await statusOf(node.call('Auth.AuthEnable', {}))).toBe(
+    '9 etcdserver: root user does not have root role',
+  );
+  await node.call('Auth.RoleAdd', { name: 'root' });
+  await node.call('Auth.UserGrantRole', { user: 'root', role: 'root' });
+  await node.call('Auth.AuthEnable', {});
+  for (const name of [
+    'Maintenance.Status',
+    'Cluster.MemberList',
+    'Auth.AuthEnable',
+    'Auth.UserList',
+  ] as const) {
+    expect(await statusOf(node.call(name, {}))).toBe('3 etcdserver: user name is empty');
+  }
+  expect(await statusOf(node.call('KV.Range', { key: 'a' }, { token: 'stale' }))).toBe(
+    '16 etcdserver: invalid auth token',
+  );
+  expect(await statusOf(login('root', 'wrong'))).toMatch(/^3 etcdserver: authentication failed/);
+  root = await login('root', 'secret');
+  expect((await node.call('Auth.AuthStatus', {}, root)).enabled).toBe(true);
+  expect(await statusOf(node.call('Auth.UserDelete', { name: 'root' }, root))).toBe(
+    '3 etcdserver: invalid auth management',
+  );
+});
+
+test('permissions are returned as they were granted, and replaced or revoked by their exact range', async () => {
+  const perm = [
+    { permType: 'READ', key: '\0', range_end: '\0' },
+    { permType: 'READWRITE', key: 'app/', range_end: 'app0' },
+    { permType: 'WRITE', key: 'drop', range_end: '' },
+  ] as const;
+  await node.call('Auth.RoleAdd', { name: 'app' }, root);
+  for (const one of [{ ...perm[1], permType: 'READ' } as const, ...perm.toReversed()]) {
+    await node.call('Auth.RoleGrantPermission', { name: 'app', perm: one }, root);
+  }
+  expect((await node.call('Auth.RoleGet', { role: 'app' }, root)).perm).toEqual(perm);
+  const revoke = () => statusOf(node.call('Auth.RoleRevokePermission', { role: 'app', ...perm[0] }, root));
+  expect([await revoke(), await revoke()]).toEqual([
+    'OK',
+    '9 etcdserver: permission is not granted to the role',
+  ]);
+  expect((await node.call('Auth.RoleList', {}, root)).roles).toEqual(['app', 'root']);
+});
+
+test('a user reads and writes only what its roles allow', async () => {
+  expect(await statusOf(node.call('Auth.UserAdd', { name: 'ada', hashedPassword: 'x' }, root))).toMatch(
+    /^3 kvorum: hashed/,
+  );
+  await node.call('Auth.UserAdd', { name: 'ada', password: 'pass' }, root);
+  await node.call('Auth.UserGrantRole', { user: 'ada', role: 'app' }, root);
+  ada = await login('ada', 'pass');
+  await node.call('KV.Put', { key: 'app/1', value: bytes('v') }, ada);
+  expect(pairs((await node.call('KV.Range', { key: 'app/', range_end: 'app0' }, ada)).kvs)).toEqual([
+    'app/1=v',
+  ]);
+  expect((await node.call('Auth.UserGet', { name: 'ada' }, ada)).roles).toEqual(['app']);
+  expect(await statusOf(node.call('KV.Range', { key: 'app/', range_end: 'b' }, ada))).toBe(denied);
+  expect(await statusOf(node.call('Lock.Lock', { name: 'other' }, ada))).toBe(denied);
+  expect(await statusOf(node.call('Auth.UserGrantRole', { user: 'ada', role: 'root' }, ada))).toBe(denied);
+  expect(await statusOf(node.call('Auth.AuthDisable', {}, ada))).toBe(denied);
+});
+
+test('a write whose response would read without the right is refused before it takes effect', async () => {
+  await node.call('KV.Put', { key: 'drop', value: bytes('kept') }, ada);
+  const previous = { key: 'drop', prev_kv: true };
+  const writes = [
+    () => node.call('KV.Put', previous, ada),
+    () => node.call('KV.DeleteRange', previous, ada),
+    () => node.call('KV.Txn', { success: [{ request_put: previous }] }, ada),
+    () =>
+      node.call(
+        'KV.Txn',
+        { success: [{ request_put: { key: 'drop' } }, { request_range: { key: 'x' } }] },
+        ada,
+      ),
+  ];
+  for (const write of writes) expect(await statusOf(write())).toBe(denied);
+  expect(pairs((await node.call('KV.Range', { key: 'drop' }, root)).kvs)).toEqual(['drop=kept']);
+});
+
+test('when a token ends, its watch stream ends so that the client logs in again and resumes', async () => {
+  const stream = node
+    .open('Watch.Watch', ada)
+    .send({ create_request: { key: 'app/1' } }, { create_request: { key: 'x' } });
+  expect((await stream.take(2)).map(({ canceled }) => canceled)).toEqual([false, true]);
+  await node.call('Auth.UserChangePassword', { name: 'ada', password: 'new' }, root);
+  expect(await stream.ended()).toMatch(/^14 /);
+  expect(await statusOf(node.call('KV.Range', { key: 'app/1' }, ada))).toBe(
+    '16 etcdserver: invalid auth token',
+  );
+  await node.call('Auth.AuthDisable', {}, root);
+  expect(await statusOf(node.call('KV.Range', { key: 'x' }, ada))).toBe('OK');
+});
