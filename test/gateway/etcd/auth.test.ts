@@ -1,6 +1,6 @@
-// etcd's Auth service through a follower, in virtual time. The tests build on each other.
+// etcd's Auth service through a follower, in virtual time.
 
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
@@ -10,16 +10,36 @@ let node: EtcdNode;
 let root: { token: string };
 let ada: { token: string };
 
-beforeAll(async () => {
+beforeEach(async () => {
   cluster = await testCluster({ seed: 9 });
   node = new EtcdNode(cluster, followerOf(cluster));
 });
-afterAll(() => cluster.close());
+afterEach(() => cluster.close());
 
 const denied = '7 etcdserver: permission denied';
 const login = async (name: string, password: string) => ({
   token: (await node.call('Auth.Authenticate', { name, password })).token,
 });
+
+/** Enables authentication with the user root, and the user ada, who may use `app/` and only write `drop`. */
+async function enable(): Promise<void> {
+  await node.call('Auth.RoleAdd', { name: 'app' });
+  for (const perm of [
+    { permType: 'READWRITE', key: 'app/', range_end: 'app0' },
+    { permType: 'WRITE', key: 'drop' },
+  ] as const) {
+    await node.call('Auth.RoleGrantPermission', { name: 'app', perm });
+  }
+  for (const [name, role] of [
+    ['root', 'root'],
+    ['ada', 'app'],
+  ]) {
+    await node.call('Auth.UserAdd', { name, password: 'secret' });
+    await node.call('Auth.UserGrantRole', { user: name, role });
+  }
+  await node.call('Auth.AuthEnable', {});
+  [root, ada] = [await login('root', 'secret'), await login('ada', 'secret')];
+}
 
 test('authentication can be enabled only with a root user, and then needs a login', async () => {
   expect(await statusOf(login('root', 'secret'))).toBe('9 etcdserver: authentication is not enabled');
@@ -59,26 +79,24 @@ test('permissions are returned as they were granted, and replaced or revoked by 
     { permType: 'READWRITE', key: 'app/', range_end: 'app0' },
     { permType: 'WRITE', key: 'drop', range_end: '' },
   ] as const;
-  await node.call('Auth.RoleAdd', { name: 'app' }, root);
+  await node.call('Auth.RoleAdd', { name: 'app' });
   for (const one of [{ ...perm[1], permType: 'READ' } as const, ...perm.toReversed()]) {
-    await node.call('Auth.RoleGrantPermission', { name: 'app', perm: one }, root);
+    await node.call('Auth.RoleGrantPermission', { name: 'app', perm: one });
   }
-  expect((await node.call('Auth.RoleGet', { role: 'app' }, root)).perm).toEqual(perm);
-  const revoke = () => statusOf(node.call('Auth.RoleRevokePermission', { role: 'app', ...perm[0] }, root));
+  expect((await node.call('Auth.RoleGet', { role: 'app' })).perm).toEqual(perm);
+  const revoke = () => statusOf(node.call('Auth.RoleRevokePermission', { role: 'app', ...perm[0] }));
   expect([await revoke(), await revoke()]).toEqual([
     'OK',
     '9 etcdserver: permission is not granted to the role',
   ]);
-  expect((await node.call('Auth.RoleList', {}, root)).roles).toEqual(['app', 'root']);
+  expect((await node.call('Auth.RoleList', {})).roles).toEqual(['app']);
 });
 
 test('a user reads and writes only what its roles allow', async () => {
-  expect(await statusOf(node.call('Auth.UserAdd', { name: 'ada', hashedPassword: 'x' }, root))).toMatch(
+  await enable();
+  expect(await statusOf(node.call('Auth.UserAdd', { name: 'bob', hashedPassword: 'x' }, root))).toMatch(
     /^3 kvorum: hashed/,
   );
-  await node.call('Auth.UserAdd', { name: 'ada', password: 'pass' }, root);
-  await node.call('Auth.UserGrantRole', { user: 'ada', role: 'app' }, root);
-  ada = await login('ada', 'pass');
   await node.call('KV.Put', { key: 'app/1', value: bytes('v') }, ada);
   expect(pairs((await node.call('KV.Range', { key: 'app/', range_end: 'app0' }, ada)).kvs)).toEqual([
     'app/1=v',
@@ -91,6 +109,7 @@ test('a user reads and writes only what its roles allow', async () => {
 });
 
 test('a write whose response would read without the right is refused before it takes effect', async () => {
+  await enable();
   await node.call('KV.Put', { key: 'drop', value: bytes('kept') }, ada);
   const previous = { key: 'drop', prev_kv: true };
   const writes = [
@@ -109,6 +128,7 @@ test('a write whose response would read without the right is refused before it t
 });
 
 test('when a token ends, its watch stream ends so that the client logs in again and resumes', async () => {
+  await enable();
   const stream = node
     .open('Watch.Watch', ada)
     .send({ create_request: { key: 'app/1' } }, { create_request: { key: 'x' } });
