@@ -67,6 +67,8 @@ export class Sweeper {
       this.#fromMs = expired.at(-1)?.timeMs ?? 0;
     }
     const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
-    return nextMs <= expiredAtMs ? 0 : Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax);
+    if (nextMs <= expiredAtMs) return 0;
+    // A record that is written from now on expires after `keepMs` at the earliest.
+    return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs);
   }
 }
