@@ -33,6 +33,8 @@ export class Http2Connection implements BufferHolder {
   readonly admit: () => KvorumError | undefined;
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
+  /** Set by the server: changes each piece of input before it is delivered. */
+  filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
   /** Counts the pieces delivered and the writes completed. */
   private activity = 0;
@@ -76,7 +78,7 @@ export class Http2Connection implements BufferHolder {
     const piece = this.socket.read(Math.min(this.socket.readableLength, pieceBytes)) as Buffer | null;
     if (piece === null) return false;
     this.activity++;
-    stream.push(piece);
+    stream.push(this.filterInput(piece));
     return true;
   }
 

@@ -128,6 +128,23 @@ test('a malformed call gets its status without being dispatched, and the connect
   expect(calls).toMatchObject([{ token: 'secret', requiresLeader: true }]);
 });
 
+test('any :authority is accepted, also while the header table turns over', async () => {
+  const { dial, calls } = await serve();
+  const session = dial();
+  const authorities = [
+    'http://127.0.0.1:2379',
+    `#initially=[${'node:2379;'.repeat(20)}]`,
+    '{^}|<\\>',
+    'localhost',
+  ];
+  const tokens = Array.from({ length: 120 }, (_, at) => `token ${at % 50}`.padEnd(60, '.'));
+  const statuses = tokens.map((token, at) =>
+    call(session, request, { ':authority': authorities[at % 4], token }),
+  );
+  expect(new Set(await Promise.all(statuses))).toEqual(new Set(['0']));
+  expect(calls.map(({ token }) => token).sort()).toEqual(tokens.sort());
+});
+
 test('a call ends at its deadline, and its handler is cancelled', async () => {
   const { dial, calls } = await serve({ stream: (running) => cancelled(running) });
   expect(await outcomeOf(open(dial(), watch, { 'grpc-timeout': '20m' }))).toBe('4 context deadline exceeded');

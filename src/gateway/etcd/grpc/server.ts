@@ -17,6 +17,7 @@ import type { Http2Connection } from '../../../transport/http2-connection.js';
 import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError } from '../errors.js';
 import { grpcPathOf, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
+import { AuthorityFilter } from './authority.js';
 import { GrpcExchange, rejectStream } from './exchange.js';
 import { compressionUnsupported, parseTimeout } from './framing.js';
 
@@ -83,6 +84,8 @@ export class GrpcServer {
 
   accept(connection: Http2Connection): void {
     if (connection.stream.destroyed) return;
+    const authority = new AuthorityFilter();
+    connection.filterInput = (piece) => authority.filter(piece);
     // The session is created synchronously.
     this.http2.once('session', (session) => this.serve(session, connection));
     this.http2.emit('connection', connection.stream);

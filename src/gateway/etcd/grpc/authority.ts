@@ -1,0 +1,128 @@
+// Blanks the `:authority` header of incoming requests before `node:http2` sees it. Some etcd clients put a whole
+// URL there (`etcdctl endpoint status --cluster` of 3.4 does), which etcd ignores, but which nghttp2 rejects with
+// PROTOCOL_ERROR and no option to allow it. The API does not use the header.
+//
+// The replacement has the same decoded length, so both sides' HPACK tables stay the same size (RFC 7541 §4.1).
+// Whatever is not understood passes unchanged, and is left to `node:http2` to judge.
+
+import { concatBytes } from '../../../base/bytes.js';
+
+const prefaceBytes = 24;
+const frameHeaderBytes = 9;
+const frameBytesMax = 16_384;
+const headersType = 1;
+const paddedOrPriority = 0x28;
+/** The index of `:authority` in HPACK's static table. */
+const authorityIndex = 1;
+/** How many of HPACK's Huffman codes have each length in bits. The code is canonical, so this defines its shape. */
+const codesOfLength = [
+  0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
+];
+const noBytes = Buffer.alloc(0);
+
+/** Filters the input of one connection, from its first byte. */
+export class AuthorityFilter {
+  /** Bytes that still belong to the preface or to a frame that needs no change. */
+  private passBytes = prefaceBytes;
+  /** The beginning of a frame header, or of a HEADERS frame. */
+  private pending = noBytes;
+
+  filter(piece: Buffer): Uint8Array {
+    const input = this.pending.length === 0 ? piece : Buffer.concat([this.pending, piece]);
+    const output: Buffer[] = [];
+    let copied = 0;
+    let at = this.passBytes;
+    while (at + frameHeaderBytes <= input.length) {
+      const length = input.readUIntBE(at, 3);
+      const end = at + frameHeaderBytes + length;
+      const isPlainHeaders =
+        input[at + 3] === headersType && (input.readUInt8(at + 4) & paddedOrPriority) === 0;
+      if (isPlainHeaders && length <= frameBytesMax) {
+        if (end > input.length) break;
+        const replaced = withBlankAuthority(input.subarray(at, end));
+        if (replaced !== undefined) {
+          output.push(input.subarray(copied, at), replaced);
+          copied = end;
+        }
+      }
+      at = end;
+    }
+    this.passBytes = Math.max(0, at - input.length);
+    this.pending = at >= input.length ? noBytes : Buffer.from(input.subarray(at));
+    output.push(input.subarray(copied, at));
+    return concatBytes(output);
+  }
+}
+
+/** Returns the changed frame, or `undefined` if it has no literal `:authority`. */
+function withBlankAuthority(frame: Buffer): Buffer | undefined {
+  const reader = new FieldReader(frame);
+  while (reader.at < frame.length) {
+    const first = frame.readUInt8(reader.at);
+    const isLiteral = first < 0x20 || (first & 0xc0) === 0x40;
+    const index = reader.integer(first >= 0x80 ? 7 : first >= 0x40 ? 6 : first >= 0x20 ? 5 : 4);
+    if (!isLiteral) continue;
+    if (index === 0) reader.string();
+    const start = reader.at;
+    const value = reader.string();
+    if (index !== authorityIndex || reader.at > frame.length) continue;
+    const length = frame.readUInt8(start) >= 0x80 ? huffmanSymbolCount(value) : value.length;
+    const blank = [Buffer.from(encodeLength(length)), Buffer.alloc(length, 'x')];
+    const changed = Buffer.concat([frame.subarray(0, start), ...blank, frame.subarray(reader.at)]);
+    changed.writeUIntBE(changed.length - frameHeaderBytes, 0, 3);
+    return changed.length - frameHeaderBytes <= frameBytesMax ? changed : undefined;
+  }
+  return undefined;
+}
+
+/** Reads HPACK's integers and strings. After truncated or absurd input, `at` is beyond the frame. */
+class FieldReader {
+  at = frameHeaderBytes;
+  private readonly frame: Buffer;
+
+  constructor(frame: Buffer) {
+    this.frame = frame;
+  }
+
+  integer(prefixBits: number): number {
+    const prefixMax = (1 << prefixBits) - 1;
+    let value = (this.frame[this.at++] ?? 0) & prefixMax;
+    if (value < prefixMax) return value;
+    for (let shift = 0; shift <= 14; shift += 7) {
+      const byte = this.frame[this.at++] ?? 0;
+      value += (byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+    this.at = this.frame.length + 1;
+    return value;
+  }
+
+  string(): Buffer {
+    const length = this.integer(7);
+    return this.frame.subarray(this.at, (this.at += length));
+  }
+}
+
+function encodeLength(length: number): number[] {
+  if (length < 0x7f) return [length];
+  const bytes = [0x7f];
+  let rest = length - 0x7f;
+  for (; rest >= 0x80; rest >>= 7) bytes.push((rest & 0x7f) | 0x80);
+  return [...bytes, rest];
+}
+
+function huffmanSymbolCount(bytes: Buffer): number {
+  let symbols = 0;
+  let bits = 0;
+  /** The position of the bits read so far among the codes and prefixes of their length. */
+  let position = 0;
+  for (const byte of bytes) {
+    for (let shift = 7; shift >= 0; shift--) {
+      position = 2 * position + ((byte >> shift) & 1) - (codesOfLength[++bits] ?? 0);
+      if (position >= 0) continue;
+      symbols++;
+      bits = position = 0;
+    }
+  }
+  return symbols;
+}
