@@ -83,7 +83,7 @@ test('the table holds without free space, and rights can still be revoked', asyn
   const world = await accessWorld({ nodes: 1 });
   const callers = await callersOf(world);
   const { disk } = world.cluster.machines[0] ?? expect.fail();
-  disk.capacityBytes = disk.usedBytes() + 1_000;
+  disk.capacityBytes = disk.usedBytes() + 200_000;
   await world.cluster.advance(1_000);
   expect(await codeOf(world.admin.put('t/key', '2'))).toBe('NO_SPACE');
   expect(await violationsOf(callers.slice(0, 3), ['NO_SPACE'])).toEqual([]);

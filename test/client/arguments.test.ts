@@ -27,7 +27,6 @@ type Kind =
   | 'addresses'
   | 'limits'
   | 'tls'
-  | 'token'
   | 'function'
   | 'integer'
   | 'date'
@@ -219,7 +218,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
 const connectOptions: { readonly [Option in keyof Required<ConnectOptions>]: Kind } = {
   endpoints: 'addresses',
   tls: 'tls',
-  token: 'token',
+  token: 'function',
   timeoutMs: 'duration',
   signal: 'signal',
   lazy: 'flag',

@@ -23,6 +23,7 @@ export const probes: readonly Probe[] = [
     level: commandLevels.transaction,
     ask: (kv) => kv.txn({ success: [{ put: 'new', value: '1' }] }),
   },
+  { name: 'access change', level: commandLevels.changeAccess, ask: (kv) => kv.access.putRole({ name: 'r' }) },
   { name: 'compact', level: commandLevels.compact, ask: (kv) => kv.compact(1) },
   { name: 'grantLease', level: commandLevels.grantLease, ask: (kv) => kv.grantLease({ ttlMs: 1_000 }) },
   {

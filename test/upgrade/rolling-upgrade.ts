@@ -7,6 +7,7 @@ import type { KvorumClient } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
 import { agreedStatus, connectTo, onCleanup, runUntil, untilPrints } from '../e2e/processes.js';
 import { waitTimeoutMs, until } from '../waiting.js';
+import { rollOutAccess } from './access-rollout.js';
 import { connectOf } from './builds.js';
 import { MixedCluster } from './cluster.js';
 import { Load } from './load.js';
@@ -55,6 +56,7 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   for (const { ask, code } of probes)
     await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
   await checkLargeValue(kv, oldClient);
+  await rollOutAccess(kv, oldClient, { endpoints, prefixes: ['old/', 'new/'] }, untilServing);
 
   await cluster.stop('n2');
   const downgraded = cluster.start('n2', earlier);

@@ -124,7 +124,7 @@ describe('an entry', () => {
     ['that is too short', (bytes) => bytes.subarray(0, -1), /the command is truncated/],
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
-    ['with flags of a later level', (bytes) => withByte(bytes, 42, 4), /not supported by this version/],
+    ['with flags of a later level', (bytes) => withByte(bytes, 42, 64), /not supported by this version/],
   ])('with a command %s is rejected, naming the offset', (_name, change, words) => {
     const error = refusal(entryOf(expire, change(Buffer.from(put))));
     expect(error?.code).toBe('PROTOCOL');

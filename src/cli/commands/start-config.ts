@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError } from 'commander';
-import type { KvorumClient } from '../../client/index.js';
+import { KvorumError, type KvorumClient } from '../../client/index.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer, ServerOptions } from '../../server/server.js';
 import { showCatchUp, type CatchUpSample } from '../terminal/catch-up.js';
@@ -199,11 +199,16 @@ async function joinOptions(
     token: readToken(flags.token ?? ''),
     isLearner,
     replaces: flags.replace,
-    ask: (request) =>
-      withClient(client, ({ members }) => members.join(request, { timeoutMs: joinTimeoutMs, signal }), {
-        needsLeader: true,
-        signal,
-      }),
+    ask: async (request) => {
+      const join = ({ members }: KvorumClient) => members.join(request, { timeoutMs: joinTimeoutMs, signal });
+      try {
+        return await withClient(client, join, { needsLeader: true, signal });
+      } catch (error) {
+        // With access control on, the read that finds the leader needs a user. A join has its own proof.
+        if (!KvorumError.is(error, 'DENIED') || error.details['operation'] !== 'connect') throw error;
+        return await withClient(client, join, { signal });
+      }
+    },
     joined: (id) => reportJoined(id, isLearner),
   };
 }
