@@ -43,6 +43,7 @@ export class GuardedStreams {
     this.streams.add(stream);
     return {
       next: () => stream.source?.next(),
+      syncedRevision: () => stream.source?.syncedRevision?.(),
       close: () => {
         this.streams.delete(stream);
         stream.source?.close();

@@ -13,8 +13,11 @@ import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
 /** The id in a response that concerns no single watch. */
 const noWatchId = -1n;
-/** How often a progress request that cannot be answered yet is checked again. */
-const progressRetryMs = 10;
+/** A progress request that cannot be answered yet is checked again after a delay that doubles. */
+const progressRetryMsMin = 5;
+const progressRetryMsMax = 500;
+/** A progress request examines every watch. With more watches, a stream gets one request per event-loop tick. */
+const unpacedWatchersMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerInterval = 5;
 
@@ -36,6 +39,7 @@ class WatchStream implements WatcherOwner {
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
   private progressWanted: Revision | undefined;
   private progressTimer: TimerHandle | undefined;
+  private progressRetryMs = progressRetryMsMin;
   private notifyTimer: TimerHandle | undefined;
   private isProgressDeferred = false;
   private isHalfClosed = false;
@@ -107,10 +111,7 @@ class WatchStream implements WatcherOwner {
       if (this.isEnded) return;
       if (create_request !== undefined) await this.create(create_request);
       else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
-      else if (progress_request !== undefined) {
-        this.progressWanted = this.context.reportedRevision;
-        this.answerProgress();
-      }
+      else if (progress_request !== undefined) await this.requestProgress();
     }
     this.isHalfClosed = true;
     this.endIfIdle();
@@ -149,6 +150,16 @@ class WatchStream implements WatcherOwner {
     return this.nextId++;
   }
 
+  private async requestProgress(): Promise<void> {
+    const { timers } = this.context.backend.env;
+    if (this.progressTimer !== undefined) timers.clear(this.progressTimer);
+    this.progressTimer = undefined;
+    this.progressRetryMs = progressRetryMsMin;
+    this.progressWanted = this.context.reportedRevision;
+    this.answerProgress();
+    if (this.watchers.size > unpacedWatchersMax) await new Promise<void>((resolve) => timers.defer(resolve));
+  }
+
   /** Answers a progress request if one revision is true for all watches, and otherwise tries again soon. */
   private answerProgress(): void {
     // Like etcd, a stream without watches does not answer.
@@ -160,7 +171,8 @@ class WatchStream implements WatcherOwner {
       this.out.send({ header: this.context.header(revision), watch_id: noWatchId });
       return;
     }
-    this.progressTimer ??= this.context.backend.env.timers.set(progressRetryMs, () => {
+    this.progressTimer ??= this.context.backend.env.timers.set(this.progressRetryMs, () => {
+      this.progressRetryMs = Math.min(2 * this.progressRetryMs, progressRetryMsMax);
       this.progressTimer = undefined;
       this.answerProgress();
     });
