@@ -7,6 +7,7 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
 import { until, waitTimeoutMs } from '../waiting.js';
+import { ChangingCluster } from './changing-cluster.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
 
 async function startNode(isSecure: boolean): Promise<ConnectOptions> {
@@ -90,4 +91,22 @@ test("a token wins over a certificate, and shares the leases of its user's certi
   await expect((await byToken('ada')).get('a')).rejects.toThrow('the user "ada" lacks read access');
   const bad = `kvt_${'0'.repeat(16)}_${'0'.repeat(64)}`;
   await expect(connect({ ...secure, token: bad })).rejects.toMatchObject({ code: 'DENIED' });
+});
+
+test('a node joins a cluster that has access control on, and enforces its table', async () => {
+  const cluster = await ChangingCluster.begin(2);
+  const options = { endpoints: cluster.endpoints, timeoutMs: waitTimeoutMs };
+  const { access } = await open(options);
+  await access.putUser({ name: 'admin', roles: ['root'] });
+  const { token } = await access.createToken('admin');
+  const root = await open({ ...options, token });
+  await root.access.enable();
+  await cluster.join('n2');
+  const { address } = await until(
+    async () => (await root.members.list()).find(({ id }) => id === 'n2'),
+    'n2 to join',
+  );
+  const viaNewNode = { ...options, endpoints: [address], endpointsOnly: true };
+  await (await open({ ...viaNewNode, token })).put('a', '1');
+  await expect(connect(viaNewNode)).rejects.toMatchObject({ code: 'DENIED' });
 });
