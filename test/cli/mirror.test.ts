@@ -356,7 +356,7 @@ test('stops for another source, another range, and keys that no mirror wrote', a
   await target.put('mine', '1');
   expect(await pair.mirror().ended).toMatchObject({
     code: 'CONFLICT',
-    message: expect.stringContaining('such as mine') as string,
+    message: expect.stringContaining('it contains mine') as string,
   });
   await fill(source, 5);
   await pair.bring({ overwrite: true });

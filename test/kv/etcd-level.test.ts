@@ -250,5 +250,5 @@ test('a count over several slices is exact while keys change and are flushed', (
   bench.startWrite();
   bench.store.drain();
   expect(counts.map(({ count }) => count)).toEqual([9_000, 4_500]);
-  expect(bench.count()).toBe(8_998);
+  expect([bench.count(), bench.count(1)]).toEqual([8_998, 4_500]);
 });

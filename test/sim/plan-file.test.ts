@@ -98,7 +98,7 @@ describe('a plan is rejected', () => {
     ['peerMode', 'udp', 'peerMode is "udp", not one of tcp, datagram'],
     ['conditions.loss', 2, 'conditions.loss is 2, but must be from 0 to 1'],
     ['knobs.segmentBytes', null, 'knobs.segmentBytes is null, not a number'],
-    ['knobs.segmentByte', 1, 'knobs.segmentByte is not known'],
+    ['knobs.segmentByte', 1, 'knobs.segmentByte is not a known field'],
     ['machines', [], 'machines is empty'],
     ['machines', {}, 'machines is {}, not a list'],
     ['machines[1].name', 'n1', 'machines[1].name is "n1", which is already in use'],
