@@ -170,11 +170,13 @@ describe('progress', () => {
   });
 
   test('a progress response never overtakes the events of a watch that is catching up', async () => {
+    const stream = watch({ key: 'quiet' }, { key: 'behind' });
+    await stream.take(2);
+    stream.setWritable(false);
     const start = await leader.put('behind', Buffer.alloc(20_000));
     for (let count = 0; count < 7; count++) await leader.put('behind', Buffer.alloc(20_000));
-    const stream = watch({ key: 'quiet' }, { key: 'behind', start_revision: start }).send({
-      progress_request: {},
-    });
+    await node.call('KV.Range', { key: 'quiet' });
+    stream.send({ progress_request: {} }).setWritable(true);
     await untilVirtual(cluster, () => stream.responses.some(({ watch_id }) => watch_id === -1n));
     const at = stream.responses.findIndex(({ watch_id }) => watch_id === -1n);
     expect([eventsOf(stream.responses.slice(0, at)).length, stream.responses[at]?.header?.revision]).toEqual([
