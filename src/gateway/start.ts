@@ -2,6 +2,7 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { startNode, type RunningServer, type ServerOptions } from '../server/server.js';
+import { startAccessRecovery } from './access-recovery.js';
 import { mountAdapters } from './adapters.js';
 import { Gateway } from './gateway.js';
 
@@ -24,6 +25,7 @@ export function startServer(given: ServerOptions): Promise<RunningServer> {
   return startNode(given, (parts) => {
     const gateway = new Gateway({ node: parts.node, env: parts.env });
     const adapters = mountAdapters(gateway, parts);
+    if (given.recoverAccess === true) adapters.push(startAccessRecovery(gateway, parts));
     return {
       stop: async () => {
         // The node's last responses reach the engines first, and the adapters then pass them on.

@@ -95,6 +95,15 @@ type FileEvent =
    * Client certificates are required, now or after the next restart, so leases without an owner are revoked.
    */
   | { readonly kind: 'anonymousLeasesEnd'; readonly leases: number; readonly isAtRestart: boolean }
+  /** `--recover-access` has written a root token to `path`. */
+  | {
+      readonly kind: 'accessRecovered';
+      readonly user: string;
+      readonly tokenId: string;
+      readonly path: string;
+    }
+  /** `--recover-access` has written no token. The node keeps running. */
+  | { readonly kind: 'accessNotRecovered'; readonly error: string }
   /** Changed settings that take effect only after a restart. */
   | { readonly kind: 'settingsNeedRestart'; readonly settings: readonly string[] };
 

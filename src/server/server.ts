@@ -67,6 +67,11 @@ export interface ServerOptions {
    * `nodeId` is not the smallest id in `cluster`.
    */
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
+  /**
+   * Once the cluster has a quorum, writes a root token that is valid for one hour to `recovery.token` in the data
+   * directory. Does nothing while access control is off. Default: `false`.
+   */
+  readonly recoverAccess?: boolean | undefined;
   /** The passphrase of the node's private key, if it is encrypted. */
   readonly passphrase?: string | undefined;
   /** The minimum level of log lines written to stderr. Default: `info`. */

@@ -19,6 +19,7 @@ interface StartFlags extends StartConfigFlags {
   readonly listen?: string;
   readonly health?: string;
   readonly insecure?: boolean;
+  readonly recoverAccess?: boolean;
   readonly logLevel: (typeof logLevels)[number];
   /**
    * Set by `kvorum chaos`: the directory where the node records the synced offsets of its WAL, which disk
@@ -87,6 +88,7 @@ export function addStartCommand(program: Command): void {
         'KVORUM_INSECURE',
       ),
     )
+    .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
     .addOption(
       new Option('--log-level <level>', 'minimum level of the messages logged to stderr')
@@ -96,6 +98,12 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
     .action(runStart);
+}
+
+/** It has no environment variable, which would be left set and create a token at every start. */
+function recoverAccessOption(): Option {
+  const text = 'after a lock-out: write a root token for one hour to recovery.token in the data directory';
+  return new Option('--recover-access', text);
 }
 
 function memoryBudgetOption(): Option {
@@ -140,6 +148,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       dataDirectory,
       join,
       restore: backup,
+      recoverAccess: flags.recoverAccess,
       logLevel: flags.logLevel,
       ...(flags.listen === undefined ? {} : { listen: flags.listen }),
       ...(flags.health === undefined ? {} : { health: flags.health }),

@@ -2,6 +2,7 @@
 // while there is none. A login is an ordinary request (`login`), because it needs the leader.
 
 import { KvorumError } from '../../base/errors.js';
+import { userNameOf } from '../../kv/access/model.js';
 import type { Principal } from '../api/caller.js';
 import { notRunningMessage } from '../api/dispatcher.js';
 import type { Contain } from '../error-boundary.js';
@@ -37,6 +38,18 @@ export class AccessService {
     const gate = this.gate();
     if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
     else this.contain(() => gate.authorize(requester, rights, done));
+  }
+
+  /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
+  recovered(principal: Principal): void {
+    this.gate()?.authorizer.observe?.({
+      principal,
+      address: '',
+      user: userNameOf(principal.name),
+      rights: { operation: 'recoverAccess', privilege: 'root', keys: [] },
+      outcome: 'applied',
+      changes: [{ kind: 'recoverAccess', name: principal.tokenId }],
+    });
   }
 
   /** See `Tokens.hold`. It ends with the replica, as the holder's connections and streams do. */

@@ -85,6 +85,12 @@ const logMessages = {
     text: () => 'failed to reload the cluster file; keeping the previous configuration',
   },
   memberMoved: { level: 'info', text: () => 'member address changed' },
+  accessRecovered: {
+    level: 'warn',
+    text: () =>
+      'wrote a root token that is valid for one hour; remove --recover-access before the next start',
+  },
+  accessNotRecovered: { level: 'warn', text: () => '--recover-access wrote no token' },
   settingsNeedRestart: {
     level: 'warn',
     text: () => 'some changed settings take effect only after this node restarts',
