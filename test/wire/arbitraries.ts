@@ -357,7 +357,7 @@ export const clientFrameOf = {
   listAccess: fc.record({
     kind: fc.constant('listAccess' as const),
     ...read,
-    section: fc.constantFrom('users' as const, 'roles' as const, 'tokens' as const),
+    section: fc.constantFrom('users' as const, 'roles' as const, 'tokens' as const, 'callers' as const),
     after: optionalName,
     user: optionalName,
   }),
@@ -497,6 +497,7 @@ export const serverFrameOf = {
   }),
   accessPage: fc.record({
     kind: fc.constant('accessPage' as const),
+    callers: few(fc.record({ principal: accessName, idleMs: uint })),
     requestId: uint,
     version: uint,
     isEnabled: fc.boolean(),

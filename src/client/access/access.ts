@@ -5,7 +5,7 @@ import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { hashPassword, saltBytes } from '../../certificates/passwords.js';
 import { mintToken, tokenIdOf } from '../../certificates/tokens.js';
-import type { AccessChange, Role } from '../../kv/access/model.js';
+import { userNameOf, type AccessChange, type Role } from '../../kv/access/model.js';
 import { checkAccessChange } from '../../kv/access/validation.js';
 import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/commands.js';
 import type { AccessPage } from '../../wire/clients/responses.js';
@@ -31,6 +31,7 @@ import type {
   AccessRoleDefinition,
   AccessTable,
   AccessToken,
+  AccessUnknownCaller,
   AccessUser,
   AccessUserDefinition,
   AccessVersion,
@@ -184,6 +185,17 @@ export class AccessClient implements Access {
     });
     const { isEnabled, principal, user, exists, roles, tokenId } = found;
     return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: expiryOf(found) };
+  }
+
+  async unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]> {
+    const { callers } = await this.#send<'listAccess'>(this.#begin('unknownCallers', options), {
+      kind: 'listAccess',
+      section: 'callers',
+      after: undefined,
+      user: undefined,
+      ...readAt(0),
+    });
+    return callers.map(({ principal, idleMs }) => ({ principal, user: userNameOf(principal), idleMs }));
   }
 
   async table(options?: CallOptions): Promise<AccessTable> {

@@ -169,6 +169,16 @@ export interface AccessExplanation {
   readonly grants: readonly (AccessGrant & { readonly role: string })[];
 }
 
+/** A caller that is no user, so that access control refuses it. */
+export interface AccessUnknownCaller {
+  /** An identity URI, or `anonymous`. */
+  readonly principal: string;
+  /** The user that it needs; `undefined` for a node's certificate, which no user can stand for. */
+  readonly user: string | undefined;
+  /** The time since its last request; 0 while it has an open stream. */
+  readonly idleMs: number;
+}
+
 /** The result of `whoami`. */
 export interface AccessIdentity {
   /** Whether access control is on. */
@@ -373,6 +383,18 @@ export interface Access {
    * ```
    */
   whoami(options?: CallOptions): Promise<AccessIdentity>;
+
+  /**
+   * Lists the 1,000 most recent callers of one node that are no user, also while access control is off. A node
+   * forgets its callers when it restarts or installs a snapshot. To choose the node, connect to it alone with
+   * `endpointsOnly`. `kvorum access check` asks every member.
+   *
+   * @example
+   * ```ts
+   * for (const { principal, idleMs } of await kv.access.unknownCallers()) console.log(principal, idleMs);
+   * ```
+   */
+  unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]>;
 
   /**
    * Reads all users and roles at one version.

@@ -1,5 +1,5 @@
 // Access control on one replica. The dispatcher passes every request and stream through the gate, and nothing
-// reaches the services in another way. While access control is off, a request costs three comparisons.
+// reaches the services in another way. While access control is off, a request costs a few comparisons.
 
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,6 +14,7 @@ import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer
 import { Confirmations, unconfirmedMessage, type ConfirmationsOptions } from './confirmations.js';
 import { GuardedStreams } from './guarded-streams.js';
 import { accessResponse } from './queries.js';
+import { RecentCallers } from './recent-callers.js';
 import type { Refusal } from './refusals.js';
 import { rightsOf, type Rights } from './rights.js';
 import { Tokens } from './tokens.js';
@@ -39,6 +40,7 @@ export class AccessGate implements AccessChecks {
   readonly tokens: Tokens;
   private readonly options: AccessGateOptions;
   private readonly streams: GuardedStreams;
+  private readonly callers: RecentCallers;
   /** The access revision by which connections and streams were last reviewed. */
   private reviewedRevision: number;
   private expiryCheckedMs = -Infinity;
@@ -54,6 +56,7 @@ export class AccessGate implements AccessChecks {
     this.streams = new GuardedStreams({ authorizer, confirmations, needsFreshTable });
     this.reviewedRevision = this.accessRevision;
     this.openUntilMs = options.clock.nowMs();
+    this.callers = new RecentCallers(this.openUntilMs);
   }
 
   get accessRevision(): number {
@@ -62,12 +65,15 @@ export class AccessGate implements AccessChecks {
 
   /** Serves the request or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void {
+    // A login and a join need no user.
+    if (frame.kind !== 'login' && frame.kind !== 'join') this.callers.record(caller.principal.name);
     if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
   }
 
   /** Throws as `StreamTopic.open` does. */
   openStream(opening: StreamOpening): StreamSource {
+    this.callers.record(opening.caller.principal.name);
     return this.streams.open(opening);
   }
 
@@ -87,6 +93,7 @@ export class AccessGate implements AccessChecks {
    * the `reason` of the refusal in its details, or `undefined`. It may be called before this returns.
    */
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
+    if (rights.privilege !== 'anyone') this.callers.record(requester.principal.name);
     const decide = (): void => {
       const refusal = this.authorizer.refusalOf(requester.principal, rights);
       this.authorizer.decided(requester, rights, refusal);
@@ -108,7 +115,10 @@ export class AccessGate implements AccessChecks {
 
   query(frame: AccessQuery, principal: Principal): AccessQueryResponse {
     const { table, clock } = this.options;
-    return accessResponse(table, frame, principal, Math.floor(clock.wallMs()));
+    return accessResponse(table, frame, principal, Math.floor(clock.wallMs()), () => {
+      for (const name of this.streams.principals()) this.callers.record(name);
+      return this.callers.list();
+    });
   }
 
   /** Called after entries were applied, and before any stream is given their changes. */
@@ -124,6 +134,7 @@ export class AccessGate implements AccessChecks {
   tick(): void {
     const { table, clock } = this.options;
     const nowMs = clock.nowMs();
+    this.callers.tick(nowMs);
     this.confirmations.tick(table.state.isEnabled);
     if (!table.state.isEnabled) this.openUntilMs = nowMs;
     // The first round after `enable` needs time too.

@@ -1,6 +1,7 @@
 // Authorizes streams when they open and for as long as they run. Every stream is tracked, even while access
 // control is off, because `enable` must end those that are no longer allowed.
 
+import type { PrincipalName } from '../../kv/commands.js';
 import { KvorumError } from '../../base/errors.js';
 import { isStorageFailure } from '../api/caller.js';
 import type { StreamOpening } from '../api/dispatcher.js';
@@ -49,6 +50,11 @@ export class GuardedStreams {
         stream.source?.close();
       },
     };
+  }
+
+  /** The principal of each open stream. */
+  *principals(): Iterable<PrincipalName> {
+    for (const { caller } of this.streams) yield caller.principal.name;
   }
 
   /** Ends the running streams that are no longer allowed; with `tokensOnly`, those whose token has ended. */

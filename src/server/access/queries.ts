@@ -3,7 +3,7 @@
 import { assertNever } from '../../base/assert.js';
 import { overlaps, ownRequestsOf, spansOf } from '../../kv/access/intervals.js';
 import { rootRole, userNameOf, type AccessView, type User } from '../../kv/access/model.js';
-import { explainedGrantsMax } from '../../wire/clients/access.js';
+import { explainedGrantsMax, listedCallersMax, type CallerSummary } from '../../wire/clients/access.js';
 import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
 import type { AccessExplanation, AccessPage, IdentityResponse } from '../../wire/clients/responses.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -23,10 +23,11 @@ export function accessResponse(
   frame: AccessQuery,
   principal: Principal,
   wallTimeMs: number,
+  callers: () => CallerSummary[],
 ): AccessQueryResponse {
   switch (frame.kind) {
     case 'listAccess':
-      return pageOf(table, frame);
+      return pageOf(table, frame, callers);
     case 'explainAccess':
       return { kind: 'accessExplained', requestId: frame.requestId, ...explain(table, frame, principal) };
     case 'whoami':
@@ -36,7 +37,11 @@ export function accessResponse(
   }
 }
 
-function pageOf(table: AccessView, { requestId, section, after, user }: ListAccessRequest): AccessPage {
+function pageOf(
+  table: AccessView,
+  { requestId, section, after, user }: ListAccessRequest,
+  callers: () => CallerSummary[],
+): AccessPage {
   const { version, isEnabled } = table.state;
   const empty = {
     kind: 'accessPage',
@@ -46,6 +51,7 @@ function pageOf(table: AccessView, { requestId, section, after, user }: ListAcce
     users: [],
     roles: [],
     tokens: [],
+    callers: [],
   } as const;
   switch (section) {
     case 'users': {
@@ -71,6 +77,10 @@ function pageOf(table: AccessView, { requestId, section, after, user }: ListAcce
       const { items, more } = take(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
       const tokens = items.map(({ sha256: _sha256, ...rest }) => rest);
       return { ...empty, tokens, more };
+    }
+    case 'callers': {
+      const unknown = callers().filter(({ principal }) => !table.users.has(userNameOf(principal) ?? ''));
+      return { ...empty, callers: unknown.slice(0, listedCallersMax), more: false };
     }
     default:
       return assertNever(section);

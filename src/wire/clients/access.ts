@@ -7,6 +7,7 @@ import {
   type Role,
   type UserLimits,
 } from '../../kv/access/model.js';
+import { kvLimits } from '../../kv/commands.js';
 import {
   arrayOf,
   ascii,
@@ -76,3 +77,10 @@ const tokenFields = {
 };
 export type TokenSummary = ValuesOf<typeof tokenFields>;
 export const tokenRow = row('token', tokenFields);
+
+/** A principal that has called a node, and the time since it last did. */
+const callerFields = { principal: ascii(kvLimits.principalBytesMax), idleMs: count };
+export type CallerSummary = ValuesOf<typeof callerFields>;
+export const callerRow = row('caller', callerFields);
+/** The callers that one response lists. */
+export const listedCallersMax = 1_000;

@@ -245,7 +245,7 @@ export type JoinRequest = FrameOf<typeof join>;
 /** One page of the access table, in the order of names or token ids. */
 const listAccess = frame(22, 'listAccess', {
   ...read,
-  section: enumOf({ users: 0, roles: 1, tokens: 2 }),
+  section: enumOf({ users: 0, roles: 1, tokens: 2, callers: 3 }),
   /** Start after this name or id. */
   after: optional(accessName),
   /** For `tokens`: only those of this user. */

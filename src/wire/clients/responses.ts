@@ -37,9 +37,11 @@ import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import {
   accessName,
+  callerRow,
   explainedGrantsMax,
   roleGrant,
   roleNames,
+  listedCallersMax,
   roleRow,
   tokenId,
   tokenRow,
@@ -375,6 +377,8 @@ const accessPage = frame(21, 'accessPage', {
   users: listOf(userRow, wireLimits.pageRecordsMax),
   roles: listOf(roleRow, wireLimits.pageRecordsMax),
   tokens: listOf(tokenRow, wireLimits.pageRecordsMax),
+  /** The responding node's recent callers that are no user. They take one page. */
+  callers: listOf(callerRow, listedCallersMax),
   more: boolean,
 });
 export type AccessPage = FrameOf<typeof accessPage>;

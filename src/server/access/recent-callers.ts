@@ -1,0 +1,42 @@
+// Remembers which principals have called this replica and when, also while access control is off, so that an
+// operator can find the clients that enabling it would refuse.
+
+import type { Millis } from '../../base/env.js';
+import type { PrincipalName } from '../../kv/commands.js';
+import type { CallerSummary } from '../../wire/clients/access.js';
+
+/** Twice the limit on users. At the limit the earliest principal is forgotten until it calls again. */
+const principalsMax = 20_000;
+
+export class RecentCallers {
+  private readonly seenMs = new Map<PrincipalName, Millis>();
+  /** The time of the last tick, which spares each request a reading of the clock. */
+  private nowMs: Millis;
+  /** The last principal that was recorded since that tick. */
+  private last: PrincipalName | undefined;
+
+  constructor(nowMs: Millis) {
+    this.nowMs = nowMs;
+  }
+
+  tick(nowMs: Millis): void {
+    this.nowMs = nowMs;
+    this.last = undefined;
+  }
+
+  record(principal: PrincipalName): void {
+    if (principal === this.last) return;
+    this.last = principal;
+    this.seenMs.set(principal, this.nowMs);
+    if (this.seenMs.size <= principalsMax) return;
+    const [earliest = principal] = this.seenMs.keys();
+    this.seenMs.delete(earliest);
+  }
+
+  /** The most recent first. */
+  list(): CallerSummary[] {
+    return [...this.seenMs]
+      .map(([principal, seenMs]) => ({ principal, idleMs: Math.floor(this.nowMs - seenMs) }))
+      .sort((a, b) => a.idleMs - b.idleMs);
+  }
+}
