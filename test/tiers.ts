@@ -6,6 +6,7 @@ import { sep } from 'node:path';
 
 /** Files outside test/e2e that take more than a second or two, or that need the build. */
 export const slowFiles: readonly string[] = [
+  'test/access/http.test.ts',
   'test/bench/compare.test.ts',
   'test/certificates/certificates.test.ts',
   'test/chaos/proxy.test.ts',

@@ -82,6 +82,10 @@ export class ApiMounts {
     this.mounts.push({ prefix, handler });
   }
 
+  identityOf(socket: Socket): Identity | undefined {
+    return this.options.identityOf(socket);
+  }
+
   handlerOf(path: string): ApiHandler | undefined {
     for (const { prefix, handler } of this.mounts) {
       if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/'))

@@ -5,9 +5,10 @@
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Report } from '../base/env.js';
+import type { Identity, Origin, Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
 import { codeHeader } from '../wire/clients/rejection.js';
+import { originOf } from './admission.js';
 import type { ApiMounts } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 
@@ -23,12 +24,17 @@ export interface HttpRequest {
   /** Keyed by lower-case name. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly body: Uint8Array;
+  /** From the connection's verified certificate, if it has one. */
+  readonly identity: Identity | undefined;
+  readonly remote: Origin;
 }
 
 export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   readonly body: string;
+  /** Further headers, with lower-case names. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -112,7 +118,9 @@ async function serveRequest(
     // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
-    reply(await handler({ method, path, query, headers: request.headers, body }));
+    const { headers, socket } = request;
+    const [identity, remote] = [options.apis?.identityOf(socket), originOf(socket.remoteAddress)];
+    reply(await handler({ method, path, query, headers, body, identity, remote }));
   } catch (error) {
     if (error instanceof HttpRejection) {
       reply(error.reply, error.headers);
@@ -230,6 +238,7 @@ function respond(
   response.writeHead(reply.status, {
     'content-type': contentType,
     'content-length': body.length,
+    ...reply.headers,
     ...headers,
   });
   response.end(body);

@@ -15,6 +15,7 @@ import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
 import type { Identity, Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
+import { bearerTokenOf } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
 import type { TransportEvent } from './events.js';
@@ -226,7 +227,7 @@ export class Listener {
         webSocket,
         socket,
         identity: verified?.identity,
-        token: bearerTokenOf(request),
+        token: bearerTokenOf(request.headers),
       });
     });
   }
@@ -235,11 +236,6 @@ export class Listener {
     socket.once('close', () => this.admission.leave(socket));
     this.admission.arrive(socket, originOf(socket.remoteAddress))?.destroy();
   }
-}
-
-/** Another scheme, such as the basic authentication of a proxy, is not meant for the node. */
-function bearerTokenOf({ headers }: IncomingMessage): string | undefined {
-  return /^bearer\b(.*)$/i.exec(headers.authorization ?? '')?.[1]?.trim();
 }
 
 function kindOf(path: string): SlotKind | undefined {

@@ -4,10 +4,11 @@
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ApiHandler, ApiRequest } from '../../base/http.js';
+import { anonymous, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend } from '../backend.js';
-import { authenticate } from './authenticate.js';
+import { authenticate, hasCertificateOnly } from './authenticate.js';
 import { BrowserRules, preflightHeaders } from './browser.js';
 import { headerOf } from './headers.js';
 import { parseJsonBody } from './json-body.js';
@@ -16,7 +17,7 @@ import { errorReply, HttpError, invalid } from './problem.js';
 import { revisionHeader, type Reply } from './reply.js';
 import { RequestSweeper } from './request-sweeper.js';
 import type { Route } from './route.js';
-import { Router, type Endpoint } from './router.js';
+import { Router, type Endpoint, type Match } from './router.js';
 import { routes } from './routes/index.js';
 
 export const apiPrefix = '/v1';
@@ -74,10 +75,30 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
 }
 
 async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
-  const { endpoint, pathValue } = router.match(request.method, request.path);
-  const { route } = endpoint;
-  const principal = await authenticate(request);
+  const match = router.match(request.method, request.path);
+  const { isLogin, operationId } = match.endpoint.route;
+  // A login takes no client slot, because anyone can send one.
+  if (isLogin === true) return run(backend, parses, request, match, anonymous);
+  const principal = await authenticate(backend, request, operationId);
   request.admit();
+  try {
+    return await run(backend, parses, request, match, principal);
+  } catch (error) {
+    // If this node has only now learned that the credentials are not valid, the status is 401.
+    if (KvorumError.is(error, 'DENIED') && error.outcome === 'none' && !hasCertificateOnly(principal))
+      await authenticate(backend, request, operationId);
+    throw error;
+  }
+}
+
+async function run(
+  backend: Backend,
+  parses: ParseQueue,
+  request: ApiRequest,
+  { endpoint, pathValue }: Match,
+  principal: Principal,
+): Promise<Reply> {
+  const { route } = endpoint;
   const parameters = endpoint.parser.parse(pathValue, request.query);
   checkHeaders(endpoint, request);
   let bytes: Uint8Array = noBytes;
@@ -87,7 +108,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   const schema = route.body?.schema;
   let json: unknown;
   if (schema !== undefined) {
-    const parse = (): unknown => parseJsonBody(bytes, schema);
+    const parse = (): unknown => parseJsonBody(bytes, schema, route.isLogin);
     json = bytes.length < largeBodyBytes ? parse() : await parses.run(parse, request.signal);
   }
   const call = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };

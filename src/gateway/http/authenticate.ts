@@ -1,15 +1,52 @@
 // Determines who sends an HTTP request. This is the only place that looks at credentials, and it runs before
 // the body is read and before the connection counts as a client.
 
-import type { ApiRequest } from '../../base/http.js';
+import { KvorumError } from '../../base/errors.js';
+import { addressOf, bearerTokenOf, type ApiRequest } from '../../base/http.js';
 import { identityOfUri } from '../../certificates/identity.js';
-import { principalOf, type Principal } from '../../server/api/caller.js';
+import { anonymous, principalOf, type Principal } from '../../server/api/caller.js';
+import type { Backend } from '../backend.js';
+import { HttpError } from './problem.js';
 
-/** The identity comes from the connection's certificate. No header can name one (etcd-io/etcd#10366). */
+type Request = Pick<ApiRequest, 'identity' | 'headers' | 'remote'>;
+
+/**
+ * The user of the bearer token, or else the identity in the connection's certificate. No other header can name
+ * one (etcd-io/etcd#10366). While access control is on, the caller must be a user, because some routes respond
+ * without a command or query that the node would authorize.
+ *
+ * Tokens need no check for TLS here: without it, a node listens only on loopback or with `--insecure`.
+ */
 export function authenticate(
-  request: Pick<ApiRequest, 'identity' | 'headers'>,
+  backend: Backend,
+  request: Request,
+  operation: string,
 ): Principal | Promise<Principal> {
-  return principalOf(request.identity);
+  const isOpen = request.headers['authorization'] === undefined && backend.isAccessEnabled() !== true;
+  return isOpen ? principalOf(request.identity) : identify(backend, request, operation);
+}
+
+async function identify(backend: Backend, request: Request, operation: string): Promise<Principal> {
+  const address = addressOf(request.remote);
+  const token = bearerTokenOf(request.headers);
+  const principal =
+    token === undefined
+      ? principalOf(request.identity)
+      : await backend.authenticate(token, address).catch(asUnauthenticated);
+  if (backend.isAccessEnabled() !== true) return principal;
+  const authorized = backend.authorize({ principal, address }, { operation, privilege: 'user', keys: [] });
+  await (hasCertificateOnly(principal) ? authorized : authorized.catch(asUnauthenticated));
+  return principal;
+}
+
+/** Such a caller has proved its identity for the whole connection, so it never gets 401. */
+export function hasCertificateOnly(principal: Principal): boolean {
+  return principal !== anonymous && principal.tokenId === undefined;
+}
+
+/** Rethrows `DENIED` as 401, which asks the caller for other credentials. */
+export function asUnauthenticated(error: unknown): never {
+  throw KvorumError.is(error, 'DENIED') ? new HttpError(401, 'UNAUTHENTICATED', error.message) : error;
 }
 
 /** A user's name, `anonymous`, or `node:<id>` for a node. It has no slash. */

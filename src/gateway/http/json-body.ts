@@ -29,15 +29,18 @@ export function anyNotation(schema: z.ZodInt): z.ZodType<number> {
   return z.preprocess((given) => (given instanceof WrittenNumber ? Number(given.text) : given), schema);
 }
 
-export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>): T {
-  const parsed = schema.safeParse(bytes.length === 0 ? {} : jsonOf(bytes), { error: describeIssue });
+/** A syntax error quotes the text at its position, unless the body `isSecret`. */
+export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecret = false): T {
+  const parsed = schema.safeParse(bytes.length === 0 ? {} : jsonOf(bytes, isSecret), {
+    error: describeIssue,
+  });
   if (parsed.success) return parsed.data;
   const { path = [], message = 'is invalid' } = parsed.error.issues[0] ?? {};
   const field = path.map((part) => (typeof part === 'number' ? `[${part}]` : `.${String(part)}`)).join('');
   throw invalid(`${field === '' ? 'the body' : field.slice(1)} ${message}`);
 }
 
-function jsonOf(bytes: Uint8Array): unknown {
+function jsonOf(bytes: Uint8Array, isSecret: boolean): unknown {
   if (!isUtf8(bytes))
     throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
   try {
@@ -51,7 +54,7 @@ function jsonOf(bytes: Uint8Array): unknown {
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof RangeError) throw new KvorumError('TOO_LARGE', `the body is too large: ${message}`);
-    throw invalid(`the body is not JSON: ${message}`);
+    throw invalid(`the body is not JSON: ${isSecret ? message.split(':', 1).join() : message}`);
   }
 }
 

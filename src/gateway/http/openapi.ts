@@ -62,8 +62,11 @@ export function openApiDocument(routes: readonly Route[]): Json {
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [{ url: '/' }],
+    // The empty requirement stands for a client certificate, and for a cluster without access control.
+    security: [{ bearer: [] }, {}],
     paths,
     components: {
+      securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
       responses: Object.fromEntries(
         Object.entries(commonWriteErrors).map(([status, meaning]) => [
           `Error${status}`,

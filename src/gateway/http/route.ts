@@ -39,6 +39,8 @@ export interface Route<S extends Shape = Shape, Body = unknown> {
   /** The parameters of the path and the query. */
   readonly parameters: S;
   readonly headers?: readonly HeaderName[];
+  /** The body holds the credentials, so the request's own are ignored, and no error quotes the body. */
+  readonly isLogin?: true;
   /** Without `schema`, the body is bytes. A JSON body that is empty counts as `{}`. */
   readonly body?: { readonly bytesMax: number; readonly schema?: z.ZodType<Body> };
   /** By status. Errors that any route can have are not listed. */

@@ -26,7 +26,7 @@ const base64 = z.string().transform((given, context) => {
 });
 
 /** The fields `name` and `nameBase64`, for each name. */
-function bytesFields(descriptions: Readonly<Record<string, string>>): Record<string, z.ZodType> {
+export function bytesFields(descriptions: Readonly<Record<string, string>>): Record<string, z.ZodType> {
   return Object.fromEntries(
     Object.entries(descriptions).flatMap(([name, description]) => [
       [name, text.optional().describe(description)],
@@ -36,7 +36,7 @@ function bytesFields(descriptions: Readonly<Record<string, string>>): Record<str
 }
 
 /** Moves each field `nameBase64`, which is decoded by now, to `name`. */
-function mergeBase64(given: Json, context: z.RefinementCtx): Json {
+export function mergeBase64(given: Json, context: z.RefinementCtx): Json {
   const merged: Json = {};
   for (const [field, value] of Object.entries(given)) {
     const name = field.replace(/Base64$/, '');
@@ -56,7 +56,7 @@ function wanted(value: z.ZodType, what: string): z.ZodType {
  * An array of the component `id`. Validation stops at the first invalid item, because describing thousands of
  * them would block the event loop.
  */
-function listOf(id: string, item: () => z.ZodType): z.ZodType {
+export function listOf(id: string, item: () => z.ZodType): z.ZodType {
   const items = z.array(z.unknown().meta({ $ref: referenceTo(id) }));
   const parse = (given: unknown[], context: z.RefinementCtx): unknown[] => {
     const found: unknown[] = [];

@@ -1,6 +1,9 @@
 // Declares a node's HTTP routes. The transport handles unknown paths, wrong methods and oversized bodies.
 
-import type { HttpResponse, HttpRoutes } from '../../transport/http.js';
+import { KvorumError } from '../../base/errors.js';
+import { addressOf, bearerTokenOf } from '../../base/http.js';
+import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
+import { anonymous, principalOf, type Principal } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
 
@@ -11,9 +14,42 @@ export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
     '/livez': { GET: () => text(200, 'ok') },
     '/readyz': { GET: () => readiness(node) },
     '/metrics': {
-      GET: async () => ({ status: 200, contentType: metrics.contentType, body: await metrics.text() }),
+      GET: async (request) =>
+        (await refusalOf(node, request)) ?? {
+          status: 200,
+          contentType: metrics.contentType,
+          body: await metrics.text(),
+        },
     },
   };
+}
+
+/**
+ * While access control is on, metrics need a user. A node without an access table serves them to anyone,
+ * because they show why it does not start.
+ */
+async function refusalOf(
+  { access, stateMachine }: ServerNode,
+  { headers, identity, remote }: HttpRequest,
+): Promise<HttpResponse | undefined> {
+  if ((access.isEnabled ?? stateMachine?.access.state.isEnabled) !== true) return undefined;
+  const address = addressOf(remote);
+  const token = bearerTokenOf(headers);
+  const principal =
+    token === undefined
+      ? principalOf(identity)
+      : await new Promise<Principal | KvorumError>((done) => access.authenticate(token, address, done));
+  const rights = { operation: 'metrics', privilege: 'user', keys: [] } as const;
+  const error =
+    principal instanceof KvorumError
+      ? principal
+      : await new Promise<KvorumError | undefined>((done) =>
+          access.authorize({ principal, address }, rights, done),
+        );
+  if (error === undefined) return undefined;
+  if (error.code !== 'DENIED') return text(503, error.message);
+  if (token === undefined && principal !== anonymous) return text(403, error.message);
+  return { ...text(401, error.message), headers: { 'www-authenticate': 'Bearer' } };
 }
 
 /** 200 if the node can serve a linearizable read now, otherwise 503 with the reason. */

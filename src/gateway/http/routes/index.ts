@@ -5,11 +5,13 @@ import { openApiDocument } from '../openapi.js';
 import { jsonReply, type Json } from '../reply.js';
 import { route, type Route } from '../route.js';
 import { named } from '../schemas.js';
+import { accessRoutes } from './access.js';
 import { changesRoute } from './changes.js';
 import { clusterRoutes } from './cluster.js';
 import { keyRoutes } from './keys.js';
 import { leaseRoutes } from './leases.js';
 import { lockRoutes } from './locks.js';
+import { loginRoutes } from './login.js';
 import { rangeRoutes } from './ranges.js';
 import { transactionRoute } from './transactions.js';
 import { watchRoute } from './watch.js';
@@ -36,5 +38,7 @@ export const routes: readonly Route[] = [
   ...leaseRoutes,
   ...lockRoutes,
   ...clusterRoutes,
+  ...loginRoutes,
+  ...accessRoutes,
   openApiRoute,
 ];

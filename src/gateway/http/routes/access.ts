@@ -1,0 +1,119 @@
+// `GET` and `PUT /v1/access`: all users and roles as one document without secrets. The schemas check names and
+// types; the client library checks the rest.
+
+import { z } from 'zod';
+import { asBuffer } from '../../../base/bytes.js';
+import type { AccessDefinitions, AccessGrant } from '../../../client/access/types.js';
+import { userLimitNames } from '../../../kv/access/model.js';
+import { conditionOf, entityTag } from '../headers.js';
+import { anyNotation } from '../json-body.js';
+import { callParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply, type Json, type Reply } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { count, named } from '../schemas.js';
+import { bytesFields, listOf, mergeBase64 } from '../transaction-document.js';
+
+const bytesMax = 4 * 1_048_576;
+
+const grant = named(
+  'AccessGrant',
+  z
+    .strictObject({
+      ...bytesFields({
+        key: 'One key.',
+        prefix: 'All keys that start with this.',
+        start: 'The first key of a range.',
+        end: 'The exclusive end of a range.',
+      }),
+      read: z.boolean().optional(),
+      write: z.boolean().optional(),
+    })
+    .transform(mergeBase64),
+);
+
+const role = named(
+  'AccessRole',
+  z.strictObject({
+    name: z.string(),
+    grants: listOf('AccessGrant', () => grant).optional(),
+    verbs: z.array(z.enum(['backup', 'operate'])).optional(),
+  }),
+);
+
+const limits = Object.fromEntries(userLimitNames.map((name) => [name, anyNotation(z.int()).optional()]));
+const user = named(
+  'AccessUser',
+  z.strictObject({
+    name: z.string(),
+    roles: z.array(z.string()).optional(),
+    limits: z.strictObject(limits).optional(),
+    hasPassword: z.boolean().optional().describe('Ignored by PUT.'),
+  }),
+);
+
+const table = named(
+  'AccessTable',
+  z.strictObject({
+    version: anyNotation(count).optional().describe('PUT fails with 412 unless the table has this version.'),
+    isEnabled: z.boolean().optional().describe('Whether access control is on. PUT cannot change it.'),
+    users: listOf('AccessUser', () => user),
+    roles: listOf('AccessRole', () => role),
+  }),
+);
+
+export const accessRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/access',
+    operationId: 'getAccess',
+    summary: 'Read all users and roles',
+    parameters: callParameters,
+    responses: { 200: { description: 'The table. Its ETag is its version.', schema: table } },
+    async handle({ backend, call: { principal, timeoutMs } }) {
+      const found = await backend.withClient(principal, (client) => client.access.table({ timeoutMs }));
+      const roles = found.roles.map((one) => ({ ...one, grants: one.grants.map(grantToJson) }));
+      return versionedReply({ ...found, roles });
+    },
+  }),
+  route({
+    method: 'PUT',
+    path: '/v1/access',
+    operationId: 'replaceAccess',
+    summary: 'Replace all users and roles atomically',
+    description: 'Users that stay keep their passwords and tokens. If-Match takes the version of the table.',
+    parameters: callParameters,
+    headers: ['If-Match'],
+    body: { bytesMax, schema: table },
+    responses: {
+      200: { description: 'The new version.', schema: named('AccessVersion', z.object({ version: count })) },
+      412: { description: 'The table has another version. Nothing was changed.' },
+    },
+    async handle({ backend, request, call: { principal, timeoutMs }, json }) {
+      const condition = conditionOf(request.headers);
+      const ifVersion = condition?.kind === 'modRevision' ? condition.revision : json.version;
+      if (json.version !== undefined && json.version !== ifVersion)
+        throw invalid(`If-Match names version ${ifVersion}, but the body ${json.version}; give one of them`);
+      const replaced = await backend.withClient(principal, async ({ access }) => {
+        if (json.isEnabled !== undefined && json.isEnabled !== (await access.whoami({ timeoutMs })).isEnabled)
+          throw invalid('PUT /v1/access cannot change isEnabled; use kvorum access enable or disable');
+        return access.replace(json as AccessDefinitions, { ifVersion, timeoutMs });
+      });
+      return versionedReply(replaced);
+    },
+  }),
+];
+
+function versionedReply<Body extends { readonly version: number }>(body: Body): Reply {
+  const reply = jsonReply(body);
+  reply.headers['etag'] = entityTag(body.version);
+  return reply;
+}
+
+function grantToJson(given: AccessGrant): Json {
+  return Object.fromEntries(
+    Object.entries(given).map(([name, value]: [string, unknown]) =>
+      value instanceof Uint8Array ? [`${name}Base64`, asBuffer(value).toString('base64')] : [name, value],
+    ),
+  );
+}

@@ -1,0 +1,65 @@
+// `POST` and `DELETE /v1/login`: exchange a password for a bearer token, and end that login.
+
+import { z } from 'zod';
+import { addressOf } from '../../../base/http.js';
+import { tokenIdOf } from '../../../certificates/tokens.js';
+import { asUnauthenticated } from '../authenticate.js';
+import { callParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { count, named } from '../schemas.js';
+
+/** Enough for the longest password with every byte escaped. */
+const bytesMax = 8_192;
+
+const credentials = named('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
+const tokenId = z.string().describe('Identifies the token. It is no secret.');
+const login = named(
+  'Login',
+  z.object({
+    token: z.string().describe('The secret, for the header Authorization: Bearer.'),
+    id: tokenId,
+    user: z.string(),
+    expiresMs: count.describe('In Unix milliseconds.'),
+  }),
+);
+
+export const loginRoutes: readonly Route[] = [
+  route({
+    method: 'POST',
+    path: '/v1/login',
+    operationId: 'login',
+    summary: 'Exchange a password for a token that is valid for one hour',
+    parameters: {},
+    isLogin: true,
+    body: { bytesMax, schema: credentials },
+    responses: {
+      200: { description: 'The token.', schema: login },
+      401: { description: 'The user name or the password is wrong.' },
+    },
+    async handle({ backend, request, json: { user, password } }) {
+      const { token, expiresMs } = await backend
+        .login(user, password, addressOf(request.remote))
+        .catch(asUnauthenticated);
+      return jsonReply({ token, id: tokenIdOf(token), user, expiresMs });
+    },
+  }),
+  route({
+    method: 'DELETE',
+    path: '/v1/login',
+    operationId: 'logout',
+    summary: 'End the login whose token the request carries',
+    parameters: callParameters,
+    responses: {
+      200: { description: 'The token was revoked.', schema: named('Logout', z.object({ id: tokenId })) },
+    },
+    async handle({ backend, call: { principal, timeoutMs } }) {
+      const id = principal.tokenId;
+      if (id === undefined)
+        throw invalid('the request has no bearer token; send the token of the login that should end');
+      await backend.withClient(principal, (client) => client.access.logout(id, { timeoutMs }));
+      return jsonReply({ id });
+    },
+  }),
+];
