@@ -266,7 +266,7 @@ describe('options', () => {
     [
       'connect',
       (_c, options) => connect(options),
-      'endpoints, tls, timeoutMs, signal, lazy, endpointsOnly, allowExitOnIdle, limits',
+      'endpoints, tls, token, timeoutMs, signal, lazy, endpointsOnly, allowExitOnIdle, limits',
     ],
   ];
 

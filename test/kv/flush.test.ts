@@ -176,7 +176,7 @@ describe('restart', () => {
     expect(broken((copy) => copy)).toBeUndefined();
     const sealed = (change: (copy: Uint8Array) => Uint8Array) => (copy: Uint8Array) =>
       writeChecksum(asBuffer(change(copy)));
-    expect(broken(sealed(set(3, 7)))?.message).toMatch(/use a newer kvorum/);
+    expect(broken(sealed(set(3, 8)))?.message).toMatch(/use a newer kvorum/);
     expect(broken(sealed(set(3, 2)))?.message).toMatch(/has format 2/);
     // A flipped bit must not look like a newer format, which would never be repaired.
     const flipped = broken(set(3, 34));
@@ -348,7 +348,7 @@ describe('memtables', () => {
 
   it('are released when a range delete finishes, and when a page or count has merged them', () => {
     const bench = new Bench();
-    bench.runAll(Array.from({ length: 3_500 }, (_, i) => put(`k${i}`, '')));
+    bench.runAll(Array.from({ length: 12_000 }, (_, i) => put(`k${i}`, '')));
     bench.write();
     bench.run(deleteRange('k1', 'k2'));
     bench.write();
@@ -365,7 +365,8 @@ describe('memtables', () => {
       if (count.count === undefined) keptBeforeCountEnds = bench.machine.pinnedMemtables;
     }
     expect(page.page?.records.length).toBe(1);
-    expect([mostKept, keptBeforeCountEnds, bench.machine.pinnedMemtables]).toEqual([0, 0, 0]);
+    // A count pins the flushed memtable only until its current slice of keys has been read.
+    expect([mostKept, keptBeforeCountEnds, bench.machine.pinnedMemtables]).toEqual([1, 0, 0]);
   });
 
   it('find keys among thousands of unsorted ones', () => {

@@ -73,7 +73,7 @@ export function runTransaction(
       } else if ('leaseId' in step && step.leaseId !== undefined) {
         const lease = past.leases.get(step.leaseId);
         if (lease === undefined) refusal = { code: 'LEASE_NOT_FOUND', step: steps.length };
-        else if (lease.owner !== undefined && lease.owner !== principal)
+        else if (lease.owner !== undefined && lease.owner !== '*' && lease.owner !== principal)
           refusal = { code: 'DENIED', step: steps.length };
       }
       steps.push(step);

@@ -180,7 +180,7 @@ export class KvModel {
     if (operation.kind === 'grantLease') {
       const { leaseId, ttlMs } = operation;
       if (this.leases.has(leaseId)) return this.result('CONFLICT');
-      const owner = operation.shared === true ? undefined : principal;
+      const owner = operation.shared === true ? '*' : principal;
       this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner });
       return this.result('OK');
     }
@@ -264,7 +264,7 @@ export function isDenied(
   { owner }: { readonly owner?: string | undefined },
   principal: string | undefined,
 ): boolean {
-  return owner !== undefined && owner !== principal;
+  return owner !== undefined && owner !== '*' && owner !== principal;
 }
 
 function deadline(session: ModelSession): number {

@@ -117,6 +117,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E2',
     name: 'a leader whose disk hangs stays leader',
+    test: { file: 'test/raft/scenarios.test.ts', name: 'hung-disk.txt' },
     edits: [
       {
         file: 'raft/heartbeat.ts',

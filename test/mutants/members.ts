@@ -186,7 +186,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a new leader counts a dead member as recently active',
     test: {
       file: 'test/sim/test-cluster-members.test.ts',
-      name: 'a new leader does not count on a member that it has not heard from',
+      name: 'a new leader does not count on a connected member that has not responded',
     },
     edits: [
       {

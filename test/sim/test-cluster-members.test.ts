@@ -65,6 +65,21 @@ test('a new leader does not count on a member that it has not heard from', async
   await kv.put('a', '1');
 });
 
+test('a new leader does not count on a connected member that has not responded', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  const old = c.leader ?? expect.fail('there is a leader');
+  const [next, paused] = c.nodes.filter((node) => node !== old) as [string, string];
+  await kv.put('a', '1');
+  // The links of a paused node stay up, so only the missing response reveals it.
+  c.pause(paused);
+  await kv.members.transfer(next);
+  await errorOf(kv.members.remove(old));
+  const leader = c.machines.find(({ name }) => name === next)?.node?.raft;
+  expect(leader?.configuration.outgoingVoters).toBeUndefined();
+  await kv.put('a', '2');
+});
+
 test('a leader that has just taken over removes the one before it', async () => {
   await using c = await testCluster();
   const kv = c.client();

@@ -160,7 +160,7 @@ describe('an inbound connection', () => {
       { ...member, ...issued(ca, 'node/n2', { cluster: 'x' }) },
       'it belongs to the cluster x',
     ],
-    ['an expired one', { ...member, ...issued(ca, 'node/n2', { during: expired }) }, 'it has expired'],
+    ['an expired one', { ...member, ...issued(ca, 'node/n2', { during: expired }) }, 'the certificate or its CA has expired'],
     [
       'one of another authority',
       { ...member, ...issued(unauthenticated, 'node/n2') },
@@ -189,14 +189,14 @@ describe('an inbound connection', () => {
     [
       'a user at the door of members',
       { ...client, ...orders, at: '/raft' },
-      'is for a member, but the TLS handshake identified a client',
+      'is only for a member connection, but the TLS handshake identified a client',
     ],
     [
       'a node at the door of clients',
       { ...member, ...n2, at: '/client' },
-      'is for a client, but the TLS handshake identified a member',
+      'is only for a client connection, but the TLS handshake identified a member',
     ],
-  ])('is refused, in words: %s', async (_name, options, message) => {
+  ])('is refused with a reason: %s', async (_name, options, message) => {
     const node = await startNode({ tls: policyOf(n1, { denied: ['kvorum://shop/user/lost'] }) });
     const raw = await come(node, options);
     expect(raw.text).toMatch(/^HTTP\/1.1 403 /);
@@ -210,7 +210,7 @@ describe('an inbound connection', () => {
     expect((await come(node, client)).text).toMatch(/^HTTP\/1.1 101 /);
     expect(await identityAt(node, 'client')).toBeUndefined();
     const late = issued(ca, 'user/orders', { during: expired });
-    expect((await come(node, { ...client, ...late })).text).toMatch('it has expired');
+    expect((await come(node, { ...client, ...late })).text).toMatch('the certificate or its CA has expired');
   });
 
   test('as a member needs a certificate also where clients need none', async () => {
@@ -248,7 +248,7 @@ describe('an inbound connection', () => {
     };
     expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
     expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
-    expect(await answerAt(-25)).toMatch('it has expired');
+    expect(await answerAt(-25)).toMatch('the certificate or its CA has expired');
   });
 
   test('cannot resume a session as a member', async () => {
