@@ -1,0 +1,55 @@
+// Runs three nodes and the four services as child processes, with a link for each path between them.
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Child } from './child.js';
+import { Link } from './link.js';
+
+export class Deployment {
+  links = [];
+  #directory = mkdtempSync(join(tmpdir(), 'kvorum-shop-'));
+
+  constructor(onCrash) {
+    const children = (names, script) =>
+      names.map((name) => new Child(name, new URL(script, import.meta.url), onCrash));
+    this.nodes = children(['n1', 'n2', 'n3'], './node.js');
+    this.services = children(['user', 'order', 'inventory', 'payment'], '../services/main.js');
+  }
+
+  /** Resolves with the cluster's endpoints once every process listens. */
+  async start(verbose) {
+    const linksToNodes = (from) => Promise.all(this.nodes.map((node) => this.#link(from, node)));
+    const endpoints = await linksToNodes('outside');
+    await Promise.all(
+      this.nodes.map(async (node, index) => {
+        // Each node has its own addresses for its peers, so that one pair can be cut.
+        const members = [];
+        for (const peer of this.nodes) {
+          const address = peer === node ? endpoints[index] : await this.#link(node.name, peer);
+          members.push({ id: peer.name, address });
+        }
+        await node.start({ members, dataDirectory: join(this.#directory, node.name), verbose });
+      }),
+    );
+    await Promise.all(
+      this.services.map(async (service) => {
+        const address = await this.#link('callers', service);
+        await service.start({ address, endpoints: await linksToNodes(service.name), verbose });
+      }),
+    );
+    return endpoints;
+  }
+
+  /** Kills every process and deletes the data. */
+  async stop() {
+    await Promise.all([...this.services, ...this.nodes].map((child) => child.kill()));
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async #link(from, to) {
+    const link = await Link.open(from, to);
+    this.links.push(link);
+    return link.address;
+  }
+}

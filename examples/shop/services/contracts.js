@@ -1,0 +1,23 @@
+// What the services know about each other: the schemas of their events, and where their addresses are listed.
+
+import { log, service } from 'kvorum/kit';
+import { z } from 'zod';
+
+/** How long the work and the address of a dead process stay assigned to it. Short, to show recovery quickly. */
+export const ttlMs = 2_000;
+
+/** The credit in every new account. */
+export const welcomeCents = 500;
+
+export const Id = z.string().regex(/^[\w-]{1,64}$/);
+export const Amount = z.int().min(1).max(1_000_000);
+
+export const userEvents = (kv) => log(kv, 'user/events/', { Registered: z.object({ user: Id }) });
+
+export const orderEvents = (kv) =>
+  log(kv, 'order/events/', {
+    Placed: z.object({ order: Id, user: Id, sku: Id, count: Amount }),
+    Completed: z.object({ order: Id, user: Id, cents: z.int() }),
+  });
+
+export const registry = (kv, name) => service(kv, `services/${name}/`);

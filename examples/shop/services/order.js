@@ -1,0 +1,67 @@
+// The order service accepts orders, and runs the checkout saga across the other three services.
+
+import { Fatal, once, task } from 'kvorum/kit';
+import { z } from 'zod';
+import { Amount, Id, orderEvents, ttlMs } from './contracts.js';
+import { clientOf } from './rpc.js';
+
+const Order = z.object({ order: Id, user: Id, sku: Id, count: Amount });
+
+/** A step that holds an amount at another service until the saga is decided. */
+const holdAt = (call, item, amount) => ({
+  run: ({ id }) => call('hold', { id, item, amount }),
+  confirm: ({ id }) => call('confirm', { id }),
+  undo: ({ id }) => call('release', { id }),
+});
+
+export async function start(kv, report) {
+  const [users, inventory, payment] = await Promise.all(
+    ['user', 'inventory', 'payment'].map((name) => clientOf(kv, name)),
+  );
+  const orders = kv.collection('order/orders/', Order.extend({ paidCents: z.int().optional() }));
+  const events = orderEvents(kv);
+  const requests = once(kv, 'order/requests/');
+  const checkouts = task(kv, 'order/checkouts/', { input: Order, attempts: 10, backoffMs: 100 });
+
+  async function checkout(data, { step }) {
+    const { order, user, sku, count } = data;
+    const { country } = await step('address', { run: () => users('get', user) });
+    const cents = await step('reserve', holdAt(inventory, sku, count));
+    await step('pay', holdAt(payment, user, cents));
+    await step('ship', {
+      run() {
+        if (country === 'AQ') throw new Fatal('no carrier for the address');
+      },
+      // Confirmations run in order, so the stock and the money have moved before this one.
+      async confirm({ tx }) {
+        orders.in(tx).put(order, { ...data, paidCents: cents });
+        const completed = { type: 'Completed', data: { order, user, cents } };
+        await events.in(tx).append(order, [completed], { expected: 1 });
+      },
+    });
+  }
+  checkouts.work(checkout, { parallel: 8, ttlMs }).on('error', report);
+
+  return {
+    /** The order, its event and its checkout are one transaction. */
+    place(input) {
+      const data = Order.parse(input);
+      return requests(data.order, data, async (tx) => {
+        orders.in(tx).put(data.order, data);
+        await events.in(tx).append(data.order, [{ type: 'Placed', data }], { expected: 0 });
+        await checkouts.in(tx).start(data, { id: data.order });
+      });
+    },
+
+    async status(input) {
+      const entry = await orders.get(Id.parse(input));
+      if (entry === undefined) throw new Fatal('unknown order');
+      if (entry.value.paidCents !== undefined) return { state: 'completed' };
+      // A failed saga becomes a dead letter once all of its steps are undone.
+      const saga = await checkouts.handle(entry.id).status();
+      return saga?.state === 'dead'
+        ? { state: 'rejected', reason: saga.error.message }
+        : { state: 'pending' };
+    },
+  };
+}

@@ -1,0 +1,44 @@
+// The payment service opens an account for each new user, takes deposits, and holds money for checkouts.
+
+import { Fatal, once } from 'kvorum/kit';
+import { z } from 'zod';
+import { Amount, Id, ttlMs, userEvents, welcomeCents } from './contracts.js';
+import { holdMethods } from './holds.js';
+
+const Deposit = z.object({ id: Id, user: Id, cents: Amount });
+
+export function start(kv, report) {
+  const balances = kv.collection('payment/balances/', z.int());
+  const requests = once(kv, 'payment/requests/');
+
+  const accounts = {
+    Registered: ({ data }, { tx }) => tx.increment(`payment/balances/${data.user}`, welcomeCents),
+  };
+  userEvents(kv).follow('accounts', accounts, { ttlMs }).on('error', report);
+
+  async function balanceOf(tx, user) {
+    const entry = await balances.in(tx).get(user);
+    // Not fatal: the follower may be behind the user service.
+    if (entry === undefined) throw new Error(`${user} has no account yet`);
+    return entry.value;
+  }
+
+  return {
+    deposit(input) {
+      const deposit = Deposit.parse(input);
+      return requests(deposit.id, deposit, async (tx) => {
+        balances.in(tx).put(deposit.user, (await balanceOf(tx, deposit.user)) + deposit.cents);
+      });
+    },
+
+    ...holdMethods(kv, 'payment/holds/', {
+      async hold(tx, user, cents) {
+        const balance = await balanceOf(tx, user);
+        if (balance < cents) throw new Fatal('insufficient funds');
+        balances.in(tx).put(user, balance - cents);
+      },
+      confirm: (tx, _user, cents) => tx.increment('payment/revenue', cents),
+      release: (tx, user, cents) => tx.increment(`payment/balances/${user}`, cents),
+    }),
+  };
+}
