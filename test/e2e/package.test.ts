@@ -112,7 +112,8 @@ describe('the packed file', () => {
     const others = ['LICENSE', 'README.md', 'bin/kvorum.js', 'cluster.example.json', 'package.json'];
     const isBuiltOrExample = (path: string): boolean =>
       /^dist\/.*(\.js|\.d\.ts)$|^(examples|docs\/images)\//.test(path);
-    expect(new Set(files.filter((path) => !isBuiltOrExample(path)))).toEqual(new Set([...others, ...pages]));
+    const rest = (paths: string[]): Set<string> => new Set(paths.filter((path) => !isBuiltOrExample(path)));
+    expect(rest(files)).toEqual(rest([...others, ...pages]));
     const withMap = filesOf(installed).filter((path) =>
       readFileSync(path, 'utf8').includes('sourceMappingURL='),
     );

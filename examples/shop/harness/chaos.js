@@ -41,16 +41,17 @@ export async function injectFaults({ nodes, services, links }, kv, signal, print
   async function repeat(pauseMsMax, fault) {
     let count = 0;
     for (;;) {
-      await sleep(randomInt(1_000, pauseMsMax), undefined, { signal }).catch(() => undefined);
+      const pauseMs = randomInt(500, count === 0 ? 3_000 : pauseMsMax);
+      await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
       if (signal.aborted && count > 0) return count;
       await fault(count++);
     }
   }
 
   const [serviceKills, nodeKills, linkCuts] = await Promise.all([
-    repeat(4_000, () => kill(pick(services))),
-    repeat(6_000, () => kill(pickNode())),
-    repeat(4_000, (count) => cuts[count % cuts.length]()),
+    repeat(8_000, () => kill(pick(services))),
+    repeat(12_000, () => kill(pickNode())),
+    repeat(5_000, (count) => cuts[count % cuts.length]()),
   ]);
   return { serviceKills, nodeKills, linkCuts };
 }

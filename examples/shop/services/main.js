@@ -15,4 +15,14 @@ const report = (error) => verbose && console.error(`${name}: ${error.message}`);
 const kv = await connect({ endpoints, endpointsOnly: true, timeoutMs: 120_000 });
 const { start } = await import(`./${name}.js`);
 process.send({ port: await serve(await start(kv, report)) });
-await registry(kv, name).register({ address }, { ttlMs });
+
+// The first registration fails if an outage outlasts its lease. Later ones are retried by the kit.
+for (;;) {
+  try {
+    await registry(kv, name).register({ address }, { ttlMs });
+    break;
+  } catch (error) {
+    report(error);
+    await kv.clock.sleep(500);
+  }
+}

@@ -1,0 +1,47 @@
+// Runs examples/shop under chaos, and changes three keys behind its back to prove that its audit can fail.
+
+import { afterAll, expect, test } from 'vitest';
+import { root } from './doc-examples.js';
+import { cleanUpAll, connectTo, pressCtrlC, startProgram, untilPrints } from './processes.js';
+
+afterAll(cleanUpAll);
+
+const script = 'examples/shop/shop.js';
+
+test('after chaos, the audit of the shop finds three planted errors and no others', async () => {
+  const shop = startProgram(process.execPath, [script, '--chaos', '--seconds', '3600'], {
+    cwd: root,
+    ownGroup: true,
+  });
+  const opened = /KVORUM_ENDPOINTS=(\S+)\n/;
+  await untilPrints(shop, opened);
+  const kv = await connectTo(opened.exec(shop.stdout())?.[1]?.split(',') ?? []);
+  await kv.transact((tx) => {
+    tx.put('order/orders/planted', '{}');
+    tx.increment('inventory/stock/tea', 1);
+    tx.increment('payment/revenue', 7);
+  });
+  await kv.close();
+  await untilPrints(shop, /from all processes[^]*from the cluster[^]*from its callers/);
+  pressCtrlC(shop);
+
+  const { code, stdout, stderr } = await shop.result;
+  expect(stderr).toBe('');
+  expect(stdout).toMatch(/service kills: [1-9]\d*, node kills: [1-9]/);
+  expect(stdout).toMatch(/^FAILED orders: \d+ placed = [1-9]\d* completed/m);
+  for (const reason of ['out of stock', 'insufficient funds', 'no carrier']) expect(stdout).toContain(reason);
+  const errors = [...stdout.matchAll(/^ +(.+): expected (\S+), found (\S+)$/gm)];
+  expect(errors.map(([, what, expected, found]) => [what, Number(found) - Number(expected)])).toEqual([
+    ['stored orders', 1],
+    ['tea in stock', 1],
+    ['revenue', 7],
+  ]);
+  expect(code).toBe(1);
+});
+
+test('the shop rejects a bad duration', async () => {
+  const { code, stderr } = await startProgram(process.execPath, [script, '--seconds', '5m'], { cwd: root })
+    .result;
+  expect(stderr).toContain('--seconds must be a number from 1 to 3600, not "5m"');
+  expect(code).toBe(2);
+});
