@@ -122,6 +122,14 @@ describeWithProgram('nginx', 'nginx in front of three nodes', (nginx) => {
     }
   });
 
+  test('keeps serving other callers after reads that every node refuses', async () => {
+    for (let round = 0; round < 5; round++) {
+      const refused = await send('GET', '/v1/kv/a?minRevision=999999999&timeoutMs=1');
+      expect(refused.resume().statusCode).toBe(503);
+      expect((await send('GET', '/v1/whoami')).resume().statusCode).toBe(200);
+    }
+  });
+
   test('idempotent increments add up while leaders are killed, and a watcher sees each once', async () => {
     const { cluster, client } = nodes;
     const seen: number[] = [];
