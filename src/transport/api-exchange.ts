@@ -63,6 +63,12 @@ export class ApiExchange implements ApiRequest {
     this.response = response;
     this.caller = caller;
     this.limits = limits;
+    // The previous response is not flushed yet. Node would leave its stall timeout running during this request.
+    if (response.socket === null) {
+      response.once('socket', () => {
+        if (!response.writableEnded && !response.writableNeedDrain) request.socket.setTimeout(0);
+      });
+    }
   }
 
   get signal(): AbortSignal {

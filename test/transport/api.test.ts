@@ -1,7 +1,8 @@
 // APIs mounted on the listener: admission as clients, bounded bodies, streams and callers that misbehave.
 
 import { once } from 'node:events';
-import { afterEach, describe, expect, it } from 'vitest';
+import { ServerResponse } from 'node:http';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { KvorumError } from '../../src/base/errors.js';
 import type { ApiHandler, ApiRequest } from '../../src/base/http.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
@@ -154,6 +155,26 @@ describe('the response of an API', () => {
     const { node, seen, send } = await start(handler, { apiStallTimeoutMs: 50 });
     (await send('GET /api HTTP/1.1')).socket.pause();
     await until(() => seen.length === 1 && node.network.strangers === 0, 'the close');
+  });
+
+  it('leaves no stall timeout on a request that arrives before it is flushed', async () => {
+    const body = new Uint8Array(32 * mebibyte);
+    const handler: ApiHandler = ({ path }) =>
+      path === '/api' ? Promise.resolve({ status: 200, headers: {}, body }) : new Promise(() => undefined);
+    const { seen, send } = await start(handler);
+    const ends = vi.spyOn(ServerResponse.prototype, 'end');
+    onTestFinished(() => ends.mockRestore());
+    const { socket } = await send('GET /api HTTP/1.1');
+    socket.removeAllListeners('data').pause();
+    const response = await until(() => ends.mock.contexts[0] as ServerResponse | undefined, 'the response');
+    const serverSocket = response.req.socket;
+    socket.write('GET /api/waiting HTTP/1.1\r\nhost: x\r\n\r\n');
+    await until(() => seen.length === 2, 'the second request');
+    expect(serverSocket.timeout).toBeGreaterThan(0);
+    socket.resume();
+    await until(() => response.socket === null, 'the end of the first response');
+    expect(serverSocket.timeout).toBe(0);
+    socket.destroy();
   });
 
   it.each(['the caller disconnects', 'the node is stopping'])('is aborted when %s', async (how) => {
