@@ -110,4 +110,10 @@ export const httpMutants: readonly Mutant[] = [
     ],
     ['bad-input', 'refuse the pages of other origins, with TLS true'],
   ),
+  mutant(
+    'HT15',
+    "a user gets the lock by naming the holder's lease",
+    ['routes/locks', 'await checkLease(context);\n      return awaitLock', 'return awaitLock'],
+    ['locks', "is not given to a user who names the holder's lease"],
+  ),
 ];

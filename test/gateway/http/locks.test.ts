@@ -107,6 +107,22 @@ describe('a lock', () => {
     expect([(await lock('semaphore', lease, 100)).status, await queueLength('semaphore')]).toEqual([400, 1]);
   });
 
+  test("is not given to a user who names the holder's lease", async () => {
+    const [ada, bob] = ['ada', 'bob'].map((name) => ({
+      identity: { cluster: 'c', kind: 'user', name } as const,
+    }));
+    const { id: lease } = (await http.post('/leases', { ttlMs: 60_000 }, ada)).json;
+    const statuses: number[] = [];
+    for (const user of [bob, ada, bob, ada])
+      statuses.push((await http.post('/locks', { name: 'owned', lease }, user)).status);
+    expect(statuses).toEqual([403, 200, 403, 200]);
+  });
+
+  test('takes a lease id in any notation', async () => {
+    const body = `{"name":"notation","lease":${await grant()}.0}`;
+    expect((await http.post('/locks', body)).status).toBe(200);
+  });
+
   test('is not blocked by other keys under its name', async () => {
     await http.put('/kv/outer/config', 'v');
     expect((await lock('outer/inner', await grant(), 0)).status).toBe(200);

@@ -29,7 +29,7 @@ const lockRequest = named(
   'LockRequest',
   z.strictObject({
     name: z.string(),
-    lease: leaseId.describe('The holder. The lock is released when this lease ends.'),
+    lease: anyNotation(leaseId).describe('The holder. The lock is released when this lease ends.'),
     waitMs: anyNotation(integer(0, waitMsMax))
       .optional()
       .describe('Default 30,000. With 0, the caller never joins a queue.'),
@@ -94,7 +94,11 @@ async function acquire(context: LockContext): Promise<Reply> {
     const { contenders } = queue;
     // This throws if the name is that of a semaphore.
     conflicting(name, mode, contenders);
-    if (contenders.some((contender) => contender.key === key)) return awaitLock(context, key, untilMs, queue);
+    if (contenders.some((contender) => contender.key === key)) {
+      // No write follows that would reject the lease of another user.
+      await checkLease(context);
+      return awaitLock(context, key, untilMs, queue);
+    }
     const isFree = contenders.length === 0;
     if (!isFree && waitMs === 0) break;
     const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
@@ -177,9 +181,14 @@ function spanOfKey(key: string): KeySpan {
   return { start, end: nextKey(start) };
 }
 
-/** Throws `LEASE_NOT_FOUND` if the lease has ended, and otherwise `GUARD_FAILED`. */
-async function rejectLostKey({ backend, call, json }: LockContext, key: string): Promise<never> {
+/** Throws `LEASE_NOT_FOUND` if the lease has ended, and `DENIED` if it is another user's. */
+async function checkLease({ backend, call, json }: LockContext): Promise<void> {
   await backend.query({ kind: 'leaseKeys', leaseId: json.lease, after: '', limit: 1 }, call);
+}
+
+/** Throws `LEASE_NOT_FOUND` if the lease has ended, and otherwise `GUARD_FAILED`. */
+async function rejectLostKey(context: LockContext, key: string): Promise<never> {
+  await checkLease(context);
   throw new KvorumError(
     'GUARD_FAILED',
     `the key ${JSON.stringify(key)} was deleted during the wait for the lock`,
