@@ -102,7 +102,8 @@ export class GatewayEngine extends ClientEngine {
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
   protected override rejection(request: PendingRequest): KvorumError | undefined {
     const obstacle = requestRule(request.request).takesEffect ? this.gateway.node.versionObstacle : undefined;
-    return obstacle === undefined ? super.rejection(request) : new KvorumError('UNAVAILABLE', obstacle);
+    if (obstacle === undefined) return super.rejection(request);
+    return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
   }
 
   /**
@@ -114,7 +115,7 @@ export class GatewayEngine extends ClientEngine {
     const { code, outcome } = response;
     return (
       super.opensSession(response) ||
-      (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED'))
+      (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED' || code === 'COMPACTED'))
     );
   }
 

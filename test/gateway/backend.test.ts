@@ -108,6 +108,19 @@ describe('commands', () => {
       expect(await failure(increment(backend, 'text', 1_000))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
+  test('first writes that name a compacted revision do not use up the sessions either', async () => {
+    const { backend } = await start();
+    const kv = cluster.client();
+    await kv.put('a', '1');
+    await kv.compact((await kv.put('a', '2')).revision);
+    const success = [{ kind: 'readable', revision: 1 }, put('a').operation] as const;
+    const operation = { kind: 'transaction', compare: [], success, failure: [] } as const;
+    for (let i = 0; i < 20; i++) {
+      const pending = backend.execute({ kind: 'transaction', operation }, { ...call, timeoutMs: 1_000 });
+      expect(await failure(pending)).toMatchObject({ code: 'COMPACTED' });
+    }
+  });
+
   test('a principal holds at most 64 MiB of pending writes, without affecting another', async () => {
     const { backend } = await start();
     const aborter = new AbortController();

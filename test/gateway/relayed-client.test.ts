@@ -90,6 +90,10 @@ describe('a client that reaches one follower', () => {
     const beforeMs = cluster.now;
     const forwarded = backendOf(cluster, follower).withClient(anonymous, (client) => client.put('a', '1'));
     await expect(forwarded).rejects.toMatchObject(expected);
+    const withTtl = backendOf(cluster, follower).withClient(anonymous, (client) =>
+      client.put('a', '1', { ttlMs: 60_000, timeoutMs: 2_000 }),
+    );
+    await expect(withTtl).rejects.toMatchObject(expected);
     expect(cluster.now - beforeMs).toBeLessThan(1_000);
   });
 

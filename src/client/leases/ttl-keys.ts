@@ -131,7 +131,9 @@ export class TtlKeys {
       return true;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      const mayPass = isTransient(error) || error.code === 'LEASE_NOT_FOUND';
+      // Under a leader of an older version a gateway rejects every grant at once, so retries would spin.
+      const isUnsupported = error.details['cause'] === 'UNSUPPORTED';
+      const mayPass = (isTransient(error) && !isUnsupported) || error.code === 'LEASE_NOT_FOUND';
       if (mayPass && scope.end === undefined && this.#engine.nowMs() < untilMs) return false;
       throw timed.describe(error === scope.end ? error : unsentError(error));
     } finally {
