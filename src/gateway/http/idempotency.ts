@@ -14,6 +14,7 @@ import type { Entry } from '../../client/entry.js';
 import type { Step, Transaction, TransactionResult } from '../../client/transactions/types.js';
 import type { Guard, Revision } from '../../kv/commands.js';
 import { userOf } from './authenticate.js';
+import { signalOfBody } from './parse-queue.js';
 import { HttpError } from './problem.js';
 import type { Reply } from './reply.js';
 import type { Context } from './route.js';
@@ -64,8 +65,9 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
     success: [{ transaction: recording(write, keyAt(hour), request) }],
     failure: keys.map((key) => ({ get: key })),
   };
+  const options = { timeoutMs: call.timeoutMs, signal: signalOfBody(context.request, bytes) };
   const { succeeded, results, revision } = await backend
-    .withClient(call.principal, (client) => client.txn(wrapped, { timeoutMs: call.timeoutMs }))
+    .withClient(call.principal, (client) => client.txn(wrapped, options))
     .catch(asUnknownIfResultGone);
   if (succeeded) {
     const outcome = defined(results[0]?.transaction, 'the outcome of an idempotent write');

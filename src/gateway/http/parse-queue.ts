@@ -2,10 +2,19 @@
 // The largest take over 100 ms, so a few that arrive together would otherwise delay heartbeats into an election.
 
 import { KvorumError } from '../../base/errors.js';
+import type { ApiRequest } from '../../base/http.js';
 import type { BackendEnv } from '../backend.js';
 
 /** A smaller body is parsed at once, in a few milliseconds at most. */
 export const largeBodyBytes = 32 * 1_024;
+
+/**
+ * Ends the write of a large body when its caller disconnects. The shared buffer budget stops counting the body
+ * then, and an engine does not count a write that still waits for the lease of its `ttlMs`.
+ */
+export function signalOfBody(request: ApiRequest, body: Uint8Array): AbortSignal | undefined {
+  return body.length < largeBodyBytes ? undefined : request.signal;
+}
 
 export class ParseQueue {
   private readonly env: Pick<BackendEnv, 'clock' | 'timers'>;

@@ -1,8 +1,9 @@
 // Keys, ranges, history and transactions over HTTP.
 
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { iterations } from '../../iterations.js';
+import { followerOf } from '../backends.js';
 import { HttpCaller, isolate } from './caller.js';
 import { percentEncode, type EntryJson } from './formats.js';
 
@@ -229,4 +230,25 @@ describe('the cluster', () => {
     expect((await http.get('/kv/cut?consistency=serializable', { node })).text).toBe('1');
     cluster.heal();
   });
+});
+
+test('a large write that waits for the lease of its ttlMs ends when its caller disconnects', async () => {
+  const node = followerOf(http.cluster);
+  isolate(http.cluster, node);
+  onTestFinished(() => http.cluster.heal());
+  const value = 'v'.repeat(40_000);
+  const document = JSON.stringify({ success: [{ put: 'a', value, ttlMs: 60_000 }] });
+  const json = { 'content-type': 'application/json' };
+  const connection = new AbortController();
+  const { signal } = connection;
+  const pending = [{}, { 'idempotency-key': 'k' }].flatMap((headers) => [
+    http.begin('PUT', '/kv/a?ttlMs=60000', { node, signal, headers, body: value }),
+    http.begin('POST', '/txn', { node, signal, headers: { ...json, ...headers }, body: document }),
+  ]);
+  await http.cluster.advance(1_000);
+  const abortedMs = http.cluster.now;
+  connection.abort();
+  for (const response of pending)
+    expect((await http.settle(response)).json).toMatchObject({ status: 503, outcome: 'none' });
+  expect(http.cluster.now - abortedMs).toBeLessThan(1_000);
 });

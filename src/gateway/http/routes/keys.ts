@@ -169,7 +169,7 @@ async function putWithTtl(
 ): Promise<Reply> {
   const { backend, call } = context;
   const { key, value, condition } = operation;
-  const options = { ...clientOptionsOf(call, guard), ttlMs, ifRevision: condition?.revision };
+  const options = { ...clientOptionsOf(context, guard), ttlMs, ifRevision: condition?.revision };
   try {
     const { revision } = await backend.withClient(call.principal, (client) =>
       client.put(fromByteString(key), value, options),

@@ -62,8 +62,9 @@ export const leaseRoutes: readonly Route[] = [
     headers: ['Kvorum-Guard'],
     body: { bytesMax, schema: named('GrantLease', z.strictObject({ ttlMs: anyNotation(ttlMs) })) },
     responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: lease } },
-    async handle({ backend, call, request, json }) {
-      const options = { ...clientOptionsOf(call, guardOf(request.headers)), ttlMs: json.ttlMs };
+    async handle(context) {
+      const { backend, call, request, json } = context;
+      const options = { ...clientOptionsOf(context, guardOf(request.headers)), ttlMs: json.ttlMs };
       const id = await backend.withClient(call.principal, (client) => client.grantLease(options));
       return jsonReply({ id, ttlMs: json.ttlMs });
     },

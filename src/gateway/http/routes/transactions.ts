@@ -80,7 +80,7 @@ async function run(context: Context<unknown, Transaction>): Promise<Reply> {
     return markIfReplayed(jsonReply({ revision, ...json }, revision), done);
   }
   try {
-    const options = clientOptionsOf(call, guard);
+    const options = clientOptionsOf(context, guard);
     const done = await backend.withClient(call.principal, (client) => client.txn(transaction, options));
     return jsonReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
   } catch (error) {

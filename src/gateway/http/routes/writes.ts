@@ -3,18 +3,20 @@
 import { defined } from '../../../base/assert.js';
 import type { WriteOptions } from '../../../client/options.js';
 import type { Guard } from '../../../kv/commands.js';
-import type { Call } from '../../backend.js';
+import { signalOfBody } from '../parse-queue.js';
 import { textOf } from '../reply.js';
+import type { Context } from '../route.js';
 
 export const idempotencyErrors = {
   422: { description: 'The Idempotency-Key was used for a different request.' },
 };
 
 /** The options for the same write through the client library. The guard's key must be UTF-8. */
-export function clientOptionsOf({ timeoutMs }: Call, guard: Guard | undefined): WriteOptions {
-  if (guard === undefined) return { timeoutMs };
+export function clientOptionsOf({ call, request, bytes }: Context, guard: Guard | undefined): WriteOptions {
+  const options = { timeoutMs: call.timeoutMs, signal: signalOfBody(request, bytes) };
+  if (guard === undefined) return options;
   return {
-    timeoutMs,
+    ...options,
     guard: { key: defined(textOf(guard.key), "a guard's key"), token: guard.createRevision },
   };
 }
