@@ -88,7 +88,7 @@ export class Forwarder {
     if (state === 'up') return undefined;
     return state === 'down'
       ? `node ${nodeId} cannot forward the request: it is not connected to node ${peer}`
-      : `node ${nodeId} cannot forward the request: node ${peer} runs an older version; upgrade it, or send the request to it directly`;
+      : `node ${nodeId} cannot forward the request: node ${peer} runs an older version; upgrade it, or connect to it directly with a native client`;
   }
 
   flush(): void {
