@@ -75,7 +75,7 @@ export interface EtcdWatch {
 }
 
 export class Etcd {
-  private readonly port: number;
+  readonly port: number;
   private readonly agent = new Agent({ keepAlive: true });
 
   private constructor(port: number) {

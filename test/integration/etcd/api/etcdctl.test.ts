@@ -1,0 +1,64 @@
+// etcdctl works against a node, beginning with the commands of the guide.
+
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { cleanUpAll, startProgram, untilPrints } from '../../../e2e/processes.js';
+import { waitTimeoutMs } from '../../../waiting.js';
+import { describeWithProgram } from '../../programs.js';
+import { startKvorum } from './node.js';
+
+afterAll(cleanUpAll);
+
+describeWithProgram('etcdctl', 'etcdctl', (program) => {
+  const timeouts = [`--dial-timeout=${waitTimeoutMs}ms`, `--command-timeout=${waitTimeoutMs}ms`];
+  let address: string;
+
+  const start = (...args: string[]) =>
+    startProgram(program, [`--endpoints=${address}`, ...timeouts, ...args]);
+
+  async function run(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await start(...args).result;
+    expect(code, stderr).toBe(0);
+    return stdout;
+  }
+
+  beforeAll(async () => {
+    address = await startKvorum();
+  });
+
+  test('prints what the guide shows', async () => {
+    const page = readFileSync(new URL('../../../../docs/guides/etcd.md', import.meta.url), 'utf8');
+    const [, commands = '', stdout] = /```sh\n([^`]+)```\s+```text\n([^`]+)```/.exec(page) ?? [];
+    const script = commands
+      .replace(/127\.0\.0\.1:740\d/g, address)
+      .replace(/^etcdctl/gm, `"$0" ${timeouts.join(' ')}`);
+    expect(await startProgram('sh', ['-ec', script, program]).result).toMatchObject({ code: 0, stdout });
+  });
+
+  test('watches a key until its lease is revoked', async () => {
+    const [, lease = ''] = (await run('lease', 'grant', '3600')).split(' ');
+    const put = await run('put', 'leased', 'yes', `--lease=${lease}`, '--write-out=json');
+    const { header } = JSON.parse(put) as { header: { revision: number } };
+    const watch = start('watch', 'leased', `--rev=${header.revision}`);
+    expect(await run('lease', 'timetolive', lease, '--keys')).toContain('attached keys([leased])');
+    await run('lease', 'revoke', lease);
+    await untilPrints(watch, /^PUT\nleased\nyes\nDELETE\nleased\n/);
+  });
+
+  test('runs a command under a lock, and releases the lock', async () => {
+    expect(await run('lock', 'locks/report', 'echo', 'held')).toBe('held\n');
+    expect(await run('get', '--prefix', 'locks/')).toBe('');
+  });
+
+  test('lists the node as a member and as the leader', async () => {
+    expect(await run('member', 'list')).toContain(`started, n1, http://${address}`);
+    const [endpoint, , , , isLeader] = (await run('endpoint', 'status')).split(', ');
+    expect([endpoint, isLeader]).toEqual([address, 'true']);
+  });
+
+  test('reports what replaces an unsupported call', async () => {
+    const { code, stderr } = await start('member', 'add', 'n4', '--peer-urls=http://127.0.0.1:1').result;
+    expect(code).not.toBe(0);
+    expect(stderr).toContain('use kvorum member token');
+  });
+});
