@@ -12,13 +12,13 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS1',
     name: "OpenSSL's verification error for an inbound connection is ignored",
-    test: ofNodes('is refused, in words: an expired one'),
+    test: ofNodes('is refused with a reason: an expired one'),
     edits: [{ file: security, find: 'if (!socket.authorized)', replace: 'if (false)' }],
   },
   {
     id: 'TLS2',
     name: 'clients need no certificate, regardless of the cluster file',
-    test: ofNodes('is refused, in words: a client without a certificate'),
+    test: ofNodes('is refused with a reason: a client without a certificate'),
     edits: [{ file: security, find: " && this.policy.clients === 'none'", replace: '' }],
   },
   {
@@ -30,25 +30,25 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS4',
     name: 'a node certificate is accepted as a client',
-    test: ofNodes('is refused, in words: a node as a client'),
+    test: ofNodes('is refused with a reason: a node as a client'),
     edits: [{ file: security, find: "if (identity.kind !== 'user')", replace: 'if (false)' }],
   },
   {
     id: 'TLS5',
     name: 'a user certificate is accepted as a member',
-    test: ofNodes('is refused, in words: a user as a member'),
+    test: ofNodes('is refused with a reason: a user as a member'),
     edits: [{ file: security, find: "if (kind !== 'node')", replace: 'if (false)' }],
   },
   {
     id: 'TLS6',
     name: 'a member may use an old TLS version',
-    test: ofNodes('is refused, in words: an old protocol'),
+    test: ofNodes('is refused with a reason: an old protocol'),
     edits: [{ file: security, find: 'if (version !== memberVersion)', replace: 'if (false)' }],
   },
   {
     id: 'TLS7',
     name: 'a connection verified for one role is admitted in the other',
-    test: ofNodes('is refused, in words: a user at the door of members'),
+    test: ofNodes('is refused with a reason: a user on the peer path'),
     edits: [
       { file: 'transport/listener.ts', find: 'verified?.as !== kind', replace: 'verified === undefined' },
     ],
@@ -56,7 +56,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS8',
     name: 'the deny list is not applied to inbound connections',
-    test: ofNodes('is refused, in words: a denied one'),
+    test: ofNodes('is refused with a reason: a denied one'),
     edits: [
       {
         file: security,

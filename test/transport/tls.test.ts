@@ -187,12 +187,12 @@ describe('an inbound connection', () => {
     ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members must use TLSv1.3, not TLSv1.2'],
     ['a denied one', { ...client, ...issued(ca, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
     [
-      'a user at the door of members',
+      'a user on the peer path',
       { ...client, ...orders, at: '/raft' },
       'is only for a member connection, but the TLS handshake identified a client',
     ],
     [
-      'a node at the door of clients',
+      'a node on the client path',
       { ...member, ...n2, at: '/client' },
       'is only for a client connection, but the TLS handshake identified a member',
     ],
@@ -303,7 +303,7 @@ describe('an inbound connection', () => {
     const limits = { httpTimeoutMs: 600_000, handshakesMax: 4 };
     const node = await startNode({ tls: policyOf(n1), limits });
     await Promise.all(Array.from({ length: 20 }, () => openSocket(node.port)));
-    await until(() => node.network.strangers === 20, 'a crowd at the door');
+    await until(() => node.network.strangers === 20, '20 unauthenticated connections');
     expect((await come(node, { ...client, ...orders })).text).toMatch(/^HTTP\/1.1 101 /);
   });
 
@@ -320,7 +320,7 @@ describe('an inbound connection', () => {
     }, 'what is wrong');
     const gone = await openSocket(node.port);
     gone.socket.end();
-    await until(() => node.network.strangers === 0, 'nobody at the door');
+    await until(() => node.network.strangers === 0, 'no unauthenticated connections');
   });
 
   test('is closed if it stays silent, before or after the handshake', async () => {
@@ -334,7 +334,7 @@ describe('an inbound connection', () => {
     socket.write('GET /client HTTP/1.1\r\nx: ');
     await new Promise((resolve) => socket.once('close', resolve));
     expect(node.handler.opened).toEqual([]);
-    await until(() => node.network.strangers === 0, 'nobody at the door');
+    await until(() => node.network.strangers === 0, 'no unauthenticated connections');
   });
 });
 
