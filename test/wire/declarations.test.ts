@@ -179,7 +179,7 @@ describe('hand-written codecs', () => {
         expect(hand?.message).toBe(declaration?.message);
         for (const other of [positions.slice(0, -1), [...positions, null]]) {
           expect(errorOf(() => declared.decode(other))?.message).toContain(
-            `${declared.kind} must have ${declared.arity} positions`,
+            `${declared.kind} must have ${declared.arity} fields`,
           );
         }
       }),
