@@ -179,6 +179,12 @@ export interface Backend {
    */
   authorize(requester: Requester, rights: Rights): Promise<void>;
 
+  /**
+   * Counts a request in progress as a connection of its user, until the returned function is called. Throws
+   * `OVERLOADED` if the user is at a limit now. Without this call, its commands and queries wait for the limit.
+   */
+  admit(principal: Principal, isWrite: boolean): () => void;
+
   /** Whether access control is on, as this node knows it; `undefined` while it is not a running member. */
   isAccessEnabled(): boolean | undefined;
 

@@ -114,6 +114,13 @@ export class Gateway implements Backend {
     return this.credentials.authorize(requester, rights);
   }
 
+  admit(principal: Principal, isWrite: boolean): () => void {
+    const { rates, connections } = this.context.node.access;
+    const result = rates.peek(principal, isWrite) ?? connections.take(principal);
+    if (result instanceof KvorumError) throw result;
+    return result;
+  }
+
   isAccessEnabled(): boolean | undefined {
     return this.context.node.access.isEnabled;
   }

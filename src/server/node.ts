@@ -17,9 +17,10 @@ import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
+import type { UserSlots } from './access/user-limits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
-import type { Caller, Principal } from './api/caller.js';
+import { errorResponse, type Caller, type Principal } from './api/caller.js';
 import { Clients, type ClientLinks } from './api/websocket.js';
 import { Dispatcher, type RequestFrame } from './api/dispatcher.js';
 import { InProcessLinks, type InProcessClient, type InProcessLink } from './api/in-process-links.js';
@@ -137,8 +138,9 @@ export class ServerNode {
     this.access = new AccessService(
       () => (this.phase === 'stopped' ? undefined : this.services?.access),
       contain,
+      env.clock,
     );
-    this.clients = this.createClients(network, wake);
+    this.clients = this.createClients(network, wake, this.access.connections);
     this.inProcessLinks = new InProcessLinks(env.timers, contain, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
     this.localCallers = new LocalCallers({
@@ -270,7 +272,9 @@ export class ServerNode {
 
   /** Like `local.request`, but forwards a request that needs the leader, or any request with `onLeader`. */
   request(caller: Caller, frame: RequestFrame, onLeader?: true): void {
-    if (this.phase === 'stopped' || !this.relay.forward(caller, frame, onLeader))
+    const excess = this.access.rates.charge(caller.principal, frame);
+    if (excess !== undefined) caller.respond(errorResponse(frame.requestId, excess.code, excess.message));
+    else if (this.phase === 'stopped' || !this.relay.forward(caller, frame, onLeader))
       this.localCallers.request(caller, frame);
   }
 
@@ -433,7 +437,7 @@ export class ServerNode {
     });
   }
 
-  private createClients(network: ClientLinks, wake: () => void): Clients {
+  private createClients(network: ClientLinks, wake: () => void, connections?: UserSlots): Clients {
     const { report, timers } = this.env;
     const { limits } = this.options.config;
     const { dispatcher } = this;
@@ -444,6 +448,8 @@ export class ServerNode {
       limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
       hello: () => this.serverHello(),
       tokens: this.access,
+      rates: this.access.rates,
+      connections,
       request: (caller, frame) => dispatcher.request(caller, frame),
       forward: (caller, frame) => this.relay.forward(caller, frame),
       clusterTime: (caller, done) => this.relay.clusterTime(caller, done),

@@ -355,8 +355,9 @@ export class Connection implements LinkOwner, RequestCarrier {
         this.handleHello(frame, nowMs);
         return;
       case 'error':
-        // A node that rejects the token says so before it closes the connection.
+        // A node that rejects the token, or one more connection of its user, says so before it closes the connection.
         if (frame.code === 'DENIED') this.fail(new KvorumError('DENIED', frame.message));
+        else if (frame.code === 'OVERLOADED') this.fail(new KvorumError('OVERLOADED', frame.message));
         else this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
         return;
       case 'leader':

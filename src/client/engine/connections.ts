@@ -212,6 +212,15 @@ export class Connections {
     return denial;
   }
 
+  /** Whether no node is connected, and one has refused the connection because of a limit. */
+  get isOverloaded(): boolean {
+    const all = [...this.byAddress.values()];
+    return (
+      all.every(({ state }) => state !== 'ready') &&
+      all.some(({ lastError }) => lastError?.code === 'OVERLOADED')
+    );
+  }
+
   /** The state of every address, for error messages. */
   describe(): string {
     return Object.entries(this.reasons())

@@ -7,6 +7,7 @@ import type { PendingRequest } from './pending-request.js';
 
 /** The state of every address. */
 export interface DescribedConnections {
+  readonly isOverloaded?: boolean;
   /** For error messages. */
   describe(): string;
   /** The states keyed by address, for an error's `details`. */
@@ -42,6 +43,10 @@ export function deadlineError(
   if (request.state !== 'sent') {
     if (cause?.code === 'OVERLOADED') {
       const message = `the cluster was overloaded for ${timeoutMs} ms${tail}`;
+      return new KvorumError('OVERLOADED', message, { outcome, details });
+    }
+    if (connections.isOverloaded === true) {
+      const message = `no node accepted a connection within ${timeoutMs} ms (${connections.describe()})${tail}`;
       return new KvorumError('OVERLOADED', message, { outcome, details });
     }
     if (!leaderKnown || cause?.code === 'UNAVAILABLE' || cause?.code === 'NOT_LEADER') {

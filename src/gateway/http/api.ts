@@ -76,11 +76,13 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
 
 async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
   const match = router.match(request.method, request.path);
-  const { isLogin, operationId } = match.endpoint.route;
+  const { isLogin, operationId, method } = match.endpoint.route;
   // A login takes no client slot, because anyone can send one.
   if (isLogin === true) return run(backend, parses, request, match, anonymous);
   const principal = await authenticate(backend, request, operationId);
   request.admit();
+  const isLimited = backend.isAccessEnabled() === true && operationId !== 'keepLease';
+  const release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
   try {
     return await run(backend, parses, request, match, principal);
   } catch (error) {
@@ -88,6 +90,8 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
     if (KvorumError.is(error, 'DENIED') && error.outcome === 'none' && !hasCertificateOnly(principal))
       await authenticate(backend, request, operationId);
     throw error;
+  } finally {
+    release?.();
   }
 }
 

@@ -9,6 +9,7 @@ import type { StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type Confirmations } from './confirmations.js';
 import { rightsOf, type Rights } from './rights.js';
+import { UserSlots } from './user-limits.js';
 
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
@@ -27,25 +28,35 @@ interface Guarded extends StreamOpening {
 export class GuardedStreams {
   private readonly options: GuardedStreamsOptions;
   private readonly streams = new Set<Guarded>();
+  private readonly slots: UserSlots;
 
   constructor(options: GuardedStreamsOptions) {
     this.options = options;
+    this.slots = new UserSlots('streams', () => options.authorizer.table);
   }
 
-  /** Throws for a malformed stream, and as its topic does. A refusal ends the stream later. */
+  /** Throws for a malformed stream, at its user's limit, and as its topic does. A refusal ends the stream later. */
   open(opening: StreamOpening): StreamSource {
     const stream: Guarded = { ...opening, source: undefined, rights: undefined };
-    if (this.isAllowedAtOnce(stream)) {
-      stream.source = stream.open();
-    } else {
-      const bytes = stream.argument.length;
-      this.options.confirmations.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+    const freeSlot = this.slots.take(stream.caller.principal);
+    if (freeSlot instanceof KvorumError) throw freeSlot;
+    try {
+      if (this.isAllowedAtOnce(stream)) {
+        stream.source = stream.open();
+      } else {
+        const bytes = stream.argument.length;
+        this.options.confirmations.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+      }
+    } catch (error) {
+      freeSlot();
+      throw error;
     }
     this.streams.add(stream);
     return {
       next: () => stream.source?.next(),
       syncedRevision: () => stream.source?.syncedRevision?.(),
       close: () => {
+        freeSlot();
         this.streams.delete(stream);
         stream.source?.close();
       },

@@ -1,6 +1,7 @@
 // A node's access control as other protocols use it. It outlives replicas, and responds with `UNAVAILABLE`
 // while there is none. A login is an ordinary request (`login`), because it needs the leader.
 
+import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { userNameOf } from '../../kv/access/model.js';
 import type { Principal } from '../api/caller.js';
@@ -10,15 +11,21 @@ import type { Requester } from './authorizer.js';
 import type { AccessGate } from './gate.js';
 import type { Rights } from './rights.js';
 import type { Authenticated } from './tokens.js';
+import { UserRates, UserSlots } from './user-limits.js';
 
 /** Callbacks run inside the node, possibly before the call returns. They must not throw. */
 export class AccessService {
+  readonly connections: UserSlots;
+  readonly rates: UserRates;
   private readonly gate: () => AccessGate | undefined;
   private readonly contain: Contain;
 
-  constructor(gate: () => AccessGate | undefined, contain: Contain) {
+  constructor(gate: () => AccessGate | undefined, contain: Contain, clock: Clock) {
     this.gate = gate;
     this.contain = contain;
+    const table = () => gate()?.authorizer.table;
+    this.connections = new UserSlots('connections', table);
+    this.rates = new UserRates(table, clock);
   }
 
   /** As this node knows it; `undefined` without a replica. */

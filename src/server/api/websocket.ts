@@ -53,6 +53,10 @@ export interface ClientsOptions {
     /** Calls `ended` when the principal's token is revoked or expires. Returns a function that cancels this. */
     hold(principal: Principal, ended: () => void): () => void;
   };
+  /** `charge` returns an error if the principal is over its rate limits. */
+  readonly rates?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
+  /** `take` returns the function that frees the slot, or an error at the principal's limit of connections. */
+  readonly connections?: { take(principal: Principal): (() => void) | KvorumError } | undefined;
   request(caller: Caller, frame: RequestFrame): void;
   /** Forwards a request that needs another node, and returns whether it did. */
   forward(caller: Caller, frame: RequestFrame): boolean;
@@ -84,6 +88,8 @@ class Client implements StreamCaller {
   principal: Principal;
   /** Set once the hello of a client with a token has arrived. */
   releaseToken: (() => void) | undefined = undefined;
+  /** Set once the connection counts towards its user's limit. */
+  freeSlot: (() => void) | undefined = undefined;
   readonly limits: CallerLimits;
   readonly link: LinkId;
   readonly requests: PendingRequests;
@@ -316,6 +322,9 @@ export class Clients {
 
   private request(client: Client, frame: RequestFrame): void {
     client.isQuiet = false;
+    const excess = this.options.rates?.charge(client.principal, frame);
+    if (excess !== undefined)
+      return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
       const mayLeave = client.isRelayed || frame.kind === 'status';
       if (!mayLeave || !this.options.forward(client, frame)) this.options.request(client, frame);
@@ -345,18 +354,20 @@ export class Clients {
 
   /** A token wins over a certificate, and a bad token throws instead of falling back to it. */
   private acceptToken(client: Client, result: Principal | KvorumError): void {
-    if (result instanceof KvorumError) {
-      // The error frame tells the client whether a retry can help.
-      const frames = [errorResponse(0, result.code, result.message)];
-      for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
-      throw result;
-    }
+    if (result instanceof KvorumError) this.refuse(client, result);
     client.principal = result;
     client.releaseToken = this.options.tokens.hold(result, () => {
       // A client that has ended its own login gets the response first.
       this.flushOne(client);
       this.disconnect(client, 'DENIED', 'the token of this connection was revoked or has expired');
     });
+  }
+
+  /** Throws the error, after sending it in a frame that tells the client whether a retry can help. */
+  private refuse(client: Client, error: KvorumError): never {
+    const frames = [errorResponse(0, error.code, error.message)];
+    for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
+    throw error;
   }
 
   private completeHandshake(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
@@ -369,6 +380,9 @@ export class Clients {
         `this node belongs to cluster ${respond.clusterId}, not ${hello.clusterId}`,
       );
     }
+    const slot = this.options.connections?.take(client.principal);
+    if (slot instanceof KvorumError) this.refuse(client, slot);
+    client.freeSlot = slot;
     let rejection = this.options.network.admit(client.link);
     if (rejection?.details['isFull'] === true && this.evictIdle())
       rejection = this.options.network.admit(client.link);
@@ -490,6 +504,7 @@ export class Clients {
   private forget(client: Client): void {
     client.isGone = true;
     client.releaseToken?.();
+    client.freeSlot?.();
     client.outbox = [];
     this.byLink.delete(client.link);
     this.scheduler.forget(client);

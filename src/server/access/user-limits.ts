@@ -1,0 +1,127 @@
+// Enforces the limits of a user on one node while access control is on. Rates are charged where a request
+// enters the cluster, so the leader does not charge a forwarded write again.
+
+import type { Clock, Millis } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { userNameOf, type User, type UserLimits } from '../../kv/access/model.js';
+import { decodeClientCommand } from '../../wire/commands/command-codec.js';
+import type { Principal } from '../api/caller.js';
+import type { RequestFrame } from '../api/dispatcher.js';
+import type { AuthorizerOptions } from './authorizer.js';
+
+/** The node's access table; `undefined` without a replica. */
+type TableSource = () => AuthorizerOptions['table'] | undefined;
+
+/** Counts the connections or streams of each user, also while access control is off, because they outlast `enable`. */
+export class UserSlots {
+  private readonly limit: 'connections' | 'streams';
+  private readonly table: TableSource;
+  /** It has no zeros, so the node's own limits bound its size. */
+  private readonly counts = new Map<string | undefined, number>();
+
+  constructor(limit: 'connections' | 'streams', table: TableSource) {
+    this.limit = limit;
+    this.table = table;
+  }
+
+  /** Returns the function that frees the slot, which may be called repeatedly, or `OVERLOADED`. */
+  take(principal: Principal): (() => void) | KvorumError {
+    const { counts, limit } = this;
+    const name = userNameOf(principal.name);
+    const count = counts.get(name) ?? 0;
+    const user = limitedUserOf(this.table, principal);
+    if (user !== undefined && count >= (user.limits[limit] ?? Infinity))
+      return limitError(user, limit, 'close some');
+    counts.set(name, count + 1);
+    let isHeld = true;
+    return () => {
+      if (!isHeld) return;
+      isHeld = false;
+      const left = (counts.get(name) ?? 0) - 1;
+      if (left > 0) counts.set(name, left);
+      else counts.delete(name);
+    };
+  }
+}
+
+/** Two token buckets that each hold one second's allowance. A bucket without a limit is infinite. */
+interface Allowance {
+  requests: number;
+  /** May be negative: a write that is larger than the limit passes, and delays the next ones. */
+  bytes: number;
+  filledMs: Millis;
+}
+
+export class UserRates {
+  private readonly table: TableSource;
+  private readonly clock: Clock;
+  /** Stored users are immutable, so an entry ends when its user is changed or removed. */
+  private readonly allowances = new WeakMap<User, Allowance>();
+
+  constructor(table: TableSource, clock: Clock) {
+    this.table = table;
+    this.clock = clock;
+  }
+
+  /** Charges the request to its user. At a limit, it charges nothing and returns `OVERLOADED`. */
+  charge(principal: Principal, frame: RequestFrame): KvorumError | undefined {
+    const user = limitedUserOf(this.table, principal);
+    const allowance = user && this.allowanceOf(user);
+    if (user === undefined || allowance === undefined || isExempt(frame)) return undefined;
+    const error = errorOf(user, allowance, frame.kind === 'write');
+    if (error !== undefined) return error;
+    allowance.requests--;
+    if (frame.kind === 'write') allowance.bytes -= frame.command.length;
+    return undefined;
+  }
+
+  /** The error that `charge` would return now. */
+  peek(principal: Principal, isWrite: boolean): KvorumError | undefined {
+    const user = limitedUserOf(this.table, principal);
+    const allowance = user && this.allowanceOf(user);
+    return user && allowance && errorOf(user, allowance, isWrite);
+  }
+
+  private allowanceOf(user: User): Allowance | undefined {
+    const { requestsPerSecond: requests = Infinity, writeBytesPerSecond: bytes = Infinity } = user.limits;
+    if (requests === Infinity && bytes === Infinity) return undefined;
+    const nowMs = this.clock.nowMs();
+    let allowance = this.allowances.get(user);
+    if (allowance === undefined)
+      this.allowances.set(user, (allowance = { requests, bytes, filledMs: nowMs }));
+    const seconds = (nowMs - allowance.filledMs) / 1_000;
+    if (seconds <= 0) return allowance;
+    allowance.requests = Math.min(requests, allowance.requests + seconds * requests);
+    allowance.bytes = Math.min(bytes, allowance.bytes + seconds * bytes);
+    allowance.filledMs = nowMs;
+    return allowance;
+  }
+}
+
+function limitedUserOf(source: TableSource, { name }: Principal): User | undefined {
+  const table = source();
+  return table?.state.isEnabled === true ? table.permissions.of(name)?.user : undefined;
+}
+
+function errorOf(user: User, { requests, bytes }: Allowance, isWrite: boolean): KvorumError | undefined {
+  if (requests < 1) return limitError(user, 'requestsPerSecond', 'slow down');
+  return isWrite && bytes <= 0 ? limitError(user, 'writeBytesPerSecond', 'slow down') : undefined;
+}
+
+/** A busy user must not lose its leases, or leave sessions open. */
+function isExempt(frame: RequestFrame): boolean {
+  // A keep-alive over HTTP also reads the TTL of its lease.
+  if (frame.kind !== 'write') return frame.kind === 'leases' && frame.limit === 1;
+  try {
+    const { kind } = decodeClientCommand(frame.command).operation;
+    return kind === 'keepLeases' || kind === 'closeSession';
+  } catch (error) {
+    if (KvorumError.is(error)) return false;
+    throw error;
+  }
+}
+
+function limitError({ name, limits }: User, limit: keyof UserLimits, remedy: string): KvorumError {
+  const message = `the limit ${limit} (${limits[limit]}) of the user "${name}" is reached on this node; ${remedy}, or have a root user raise it`;
+  return new KvorumError('OVERLOADED', message, { details: { limit } });
+}
