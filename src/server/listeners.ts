@@ -33,6 +33,8 @@ export interface ListenerParts {
   readonly limits: Partial<TransportLimits>;
   readonly report: Report<NodeEvent>;
   readonly routes: () => HttpRoutes;
+  /** Whether access control is on. */
+  readonly isGuarded?: () => boolean;
 }
 
 /** A TLS policy, and the version of its files taken before they were read. */
@@ -47,8 +49,6 @@ const healthPaths = ['/livez', '/readyz'] as const;
 export class Listeners {
   readonly network: WebSocketNetwork;
   readonly certificates: CertificateReloader | undefined;
-  /** The address is not loopback and clients are not authenticated. */
-  readonly isOpen: boolean;
   private readonly options: ListenerOptions;
   private readonly parts: ListenerParts;
   /** The address that makes the node open, if one does. */
@@ -63,7 +63,6 @@ export class Listeners {
     this.parts = parts;
     const exposed = [listen, options.alsoListen ?? listen].find((address) => !isLoopback(address));
     this.openAddress = tls?.clients === 'required' ? undefined : exposed;
-    this.isOpen = this.openAddress !== undefined;
     this.network = new WebSocketNetwork({
       ...splitAddress(listen),
       report,
@@ -82,6 +81,11 @@ export class Listeners {
       use: (renewed: TlsPolicy) => this.network.renew(renewed),
     };
     this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.version);
+  }
+
+  /** The address is not loopback, and neither certificates nor access control authenticate clients. */
+  get isOpen(): boolean {
+    return this.openAddress !== undefined && this.parts.isGuarded?.() !== true;
   }
 
   /** Warnings for the status; empty if there are none. */

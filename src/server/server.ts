@@ -1,6 +1,7 @@
 // Runs a `ServerNode` in a real process: locks the data directory, opens the stores and sockets, and closes
 // everything in order. This is the boundary between promises and the node's callback-based code.
 
+import { resolve as resolvePath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
@@ -18,6 +19,7 @@ import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressProblem } from './config/address.js';
+import type { AuditConfig } from './config/audit.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { etcdListenOf } from './config/etcd.js';
@@ -30,6 +32,8 @@ import { EventCounts } from './observability/event-counts.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
 import { AnonymousLeases } from './observability/anonymous-leases.js';
+import { AuditLog } from './observability/audit-log.js';
+import { openAuditOutput } from './observability/audit-output.js';
 import { createRoutes } from './observability/http.js';
 import type { LogLevel } from './observability/logger.js';
 import { Metrics } from './observability/metrics.js';
@@ -76,6 +80,11 @@ export interface ServerOptions {
   readonly passphrase?: string | undefined;
   /** The minimum level of log lines written to stderr. Default: `info`. */
   readonly logLevel?: LogLevel;
+  /**
+   * Overrides the audit settings of `cluster`. If neither has any, the `logLevel` `silent` turns the audit log
+   * off.
+   */
+  readonly audit?: AuditConfig | undefined;
   /** Wraps the node's disk access, for example to inject faults. Does not affect the LevelDB store. */
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Only for `kvorum chaos`: the directory where the node records how far each file is synced. */
@@ -151,14 +160,37 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   const reached = { nodeId, listen, alsoListen, health, tls: cluster.tls, passphrase, isInsecure };
   const tls = loadTls(reached);
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
+  let audit: AuditLog | undefined;
   try {
     const plan = planOf(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
-    return await startInDirectory(options, { address, reached, tls, mount }, plan, log);
+    audit = auditLogOf(options);
+    return await startInDirectory(options, { address, reached, tls, mount }, plan, { log, audit });
   } catch (error) {
+    await audit?.stop();
     await log.end();
     throw error;
   }
+}
+
+/** Throws `CONFIG` if its file cannot be opened. */
+function auditLogOf({
+  audit,
+  cluster,
+  logLevel,
+  nodeId,
+  dataDirectory,
+}: ResolvedOptions): AuditLog | undefined {
+  const level = audit?.level ?? cluster.audit?.level;
+  const file = audit?.file ?? cluster.audit?.file;
+  if (logLevel === 'silent' && level === undefined && file === undefined) return undefined;
+  const output = openAuditOutput(file === undefined ? undefined : resolvePath(dataDirectory, file));
+  return new AuditLog({ ...systemEnv, level: level ?? 'denied', nodeId, output });
+}
+
+interface Logs {
+  readonly log: NodeLog;
+  readonly audit: AuditLog | undefined;
 }
 
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
@@ -189,8 +221,9 @@ async function startInDirectory(
   options: ResolvedOptions,
   { address, reached, tls, mount }: Endpoint,
   plan: DescriptorPlan,
-  log: NodeLog,
+  logs: Logs,
 ): Promise<RunningServer> {
+  const { log, audit } = logs;
   const { nodeId, dataDirectory } = options;
   const { members, node: config } = options.cluster;
   const events = new EventCounts();
@@ -200,7 +233,8 @@ async function startInDirectory(
   const memberId = await memberIdIn(directory, options, address, report);
   const view = new ClusterView(memberId, members, nodeId);
   const limits = transportLimits(plan, config);
-  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes });
+  const isGuarded = (): boolean => node.access.isEnabled === true;
+  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes, isGuarded });
   const { network } = listeners;
   const { listen } = reached;
   shed = () => network.shed();
@@ -213,6 +247,7 @@ async function startInDirectory(
     clusterName: options.cluster.name,
     certifiedCluster: options.cluster.tls?.cluster,
     trouble: () => listeners.trouble,
+    observeAccess: audit?.observe,
     software: thisSoftware,
     nodeId: memberId,
     name: nodeId,
@@ -224,7 +259,7 @@ async function startInDirectory(
     pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
-  const metrics = metricsOf(node, listeners, log, scrubber);
+  const metrics = metricsOf(node, listeners, logs, scrubber);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, directory, node, report);
   const mounted = mount({ node, env: systemEnv, listeners, metrics, options, report });
@@ -234,7 +269,7 @@ async function startInDirectory(
   await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
   node.start();
   scrubber.start();
-  const stopped = ended.then((error) => afterClose(error, close, log));
+  const stopped = ended.then((error) => afterClose(error, close, logs));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
   return {
     address,
@@ -279,11 +314,17 @@ async function abortStart(
   throw error;
 }
 
-function metricsOf(node: ServerNode, listeners: Listeners, log: NodeLog, scrubber: Scrubber): Metrics {
+function metricsOf(
+  node: ServerNode,
+  listeners: Listeners,
+  { log, audit }: Logs,
+  scrubber: Scrubber,
+): Metrics {
   return new Metrics({
     node,
     entrance: listeners,
     scrubber,
+    audit,
     clock: systemClock,
     timers: systemTimers,
     version: packageVersion,
@@ -307,9 +348,10 @@ function anonymousLeasesOf(
 async function afterClose(
   error: Error | undefined,
   close: () => Promise<Error | undefined>,
-  log: NodeLog,
+  { log, audit }: Logs,
 ): Promise<Error | undefined> {
   const closeError = await close();
+  await audit?.stop();
   await log.end();
   return error ?? closeError;
 }
@@ -444,6 +486,7 @@ function reload(
     if (!isDeepStrictEqual(cluster.tls, started.cluster.tls)) settings.push('tls');
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
     if (!isDeepStrictEqual(cluster.etcd, started.cluster.etcd)) settings.push('etcd');
+    if (!isDeepStrictEqual(cluster.audit, started.cluster.audit)) settings.push('audit');
     report({ kind: 'clusterFileRead' });
     if (settings.length > 0) report({ kind: 'settingsNeedRestart', settings });
     return cluster;

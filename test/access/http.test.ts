@@ -100,6 +100,13 @@ test.each(table)('%s is open only to users with its rights: %s', async (_route, 
   ended.abort();
 });
 
+test('a route that the node serves by itself needs a user', async () => {
+  expect((await http.get('/whoami')).json['code']).toBe('UNAUTHENTICATED');
+  expect((await http.get('/whoami', certificate('unknown'))).json['detail']).toContain(
+    '"unknown" does not exist',
+  );
+});
+
 test('a bad bearer token never falls back to the certificate', async () => {
   const forged = tokens.get('admin')?.replace(/.{8}$/, 'aaaaaaaa');
   for (const token of ['', 'nonsense', forged]) {

@@ -1,5 +1,6 @@
 // Lists all mutants, and those planned for features that do not exist yet.
 
+import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
@@ -69,6 +70,7 @@ export const mutants: readonly Mutant[] = [
   ...httpMutants,
   ...etcdStateMutants,
   ...accessMutants,
+  ...accessOperationMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];

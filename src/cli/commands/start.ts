@@ -4,6 +4,7 @@ import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
 import type { BackupFile } from '../../server/backup/file.js';
+import type { AuditConfig } from '../../server/config/audit.js';
 import type { RunningServer } from '../../server/server.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
@@ -19,6 +20,8 @@ interface StartFlags extends StartConfigFlags {
   readonly listen?: string;
   readonly health?: string;
   readonly insecure?: boolean;
+  readonly audit?: AuditConfig['level'];
+  readonly auditFile?: string;
   readonly recoverAccess?: boolean;
   readonly logLevel: (typeof logLevels)[number];
   /**
@@ -90,6 +93,8 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
+    .addOption(auditOption())
+    .addOption(auditFileOption())
     .addOption(
       new Option('--log-level <level>', 'minimum level of the messages logged to stderr')
         .env('KVORUM_LOG_LEVEL')
@@ -109,6 +114,18 @@ function recoverAccessOption(): Option {
 function memoryBudgetOption(): Option {
   const text = 'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB)';
   return new Option('--memory-budget <size>', text).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
+}
+
+function auditOption(): Option {
+  const text =
+    'what the audit log records besides logins and access changes (default: "audit" in the cluster file, else denied)';
+  return new Option('--audit <level>', text).env('KVORUM_AUDIT').choices(['denied', 'writes', 'all']);
+}
+
+function auditFileOption(): Option {
+  const text =
+    'append the audit log to this file, relative to the data directory (default: "audit" in the cluster file, else stderr)';
+  return new Option('--audit-file <file>', text).env('KVORUM_AUDIT_FILE');
 }
 
 async function runStart(flags: StartFlags): Promise<void> {
@@ -150,6 +167,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       restore: backup,
       recoverAccess: flags.recoverAccess,
       logLevel: flags.logLevel,
+      audit: { level: flags.audit, file: flags.auditFile },
       ...(flags.listen === undefined ? {} : { listen: flags.listen }),
       ...(flags.health === undefined ? {} : { health: flags.health }),
       insecure: flags.insecure ?? false,

@@ -37,7 +37,13 @@ export interface AccessDecision extends Requester {
  * Receives every decision while access control is on, and logins, bad tokens and applied access changes at all
  * times. It runs inside the node, so it must be fast and must neither throw nor call the node.
  */
-export type AccessObserver = (decision: AccessDecision) => void;
+export interface AccessObserver {
+  (decision: AccessDecision): void;
+  /** It needs no decision with the outcome `allowed`, which saves work on every request. */
+  readonly ignoresAllowed?: boolean;
+  /** It needs no applied write except access changes. */
+  readonly ignoresWrites?: boolean;
+}
 
 export interface AuthorizerOptions {
   readonly table: AccessView & { readonly permissions: Permissions };
@@ -99,11 +105,12 @@ export class Authorizer {
   decided(requester: Requester, rights: Rights, refusal: Refusal | undefined): void {
     if (this.observe === undefined) return;
     if (refusal !== undefined) this.observe({ ...identityOf(requester), rights, outcome: 'denied', refusal });
-    else if (this.table.state.isEnabled)
+    else if (this.table.state.isEnabled && this.observe.ignoresAllowed !== true)
       this.observe({ ...identityOf(requester), rights, outcome: 'allowed' });
   }
 
   applied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
+    if (operation.kind !== 'changeAccess' && this.observe?.ignoresWrites === true) return;
     const decision = { ...identityOf(requester), rights, outcome: 'applied', result } as const;
     if (operation.kind !== 'changeAccess') return this.observe?.(decision);
     const changes = operation.changes.map((change) => {

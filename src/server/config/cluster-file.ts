@@ -15,6 +15,7 @@ import { identityAt, isName, nameRule } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
+import { auditFields, type AuditConfig } from './audit.js';
 import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
 import { membersMax } from './members.js';
@@ -47,6 +48,8 @@ export interface ClusterConfig {
   readonly http?: HttpConfig | undefined;
   /** The settings of the etcd API, which is on by default. */
   readonly etcd?: EtcdConfig | undefined;
+  /** The settings of the audit log. */
+  readonly audit?: AuditConfig | undefined;
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
@@ -104,6 +107,7 @@ const clusterFile = z.strictObject({
   ...groups,
   http: httpFields.optional(),
   etcd: etcdFields.optional(),
+  audit: auditFields.optional(),
 });
 
 /**
@@ -140,6 +144,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === 'members') return Object.keys(clusterFile.shape.members.element.shape);
   if (part === 'tls') return Object.keys(tlsFields.shape);
   if (part === 'etcd') return Object.keys(etcdFields.shape);
+  if (part === 'audit') return Object.keys(auditFields.shape);
   if (part === 'http') return Object.keys(httpFields.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
   return settings === undefined ? [] : Object.keys(settings);
@@ -241,6 +246,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     tls: tlsOf(parsed.data, source),
     http: parsed.data.http,
     etcd: parsed.data.etcd,
+    audit: parsed.data.audit,
   };
 }
 

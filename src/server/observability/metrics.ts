@@ -23,6 +23,8 @@ export interface MetricSource {
   readonly scrubber?: Pick<Scrubber, 'stats'>;
   /** The responses of the HTTP API, by status. */
   readonly httpResponses?: ReadonlyMap<number, number>;
+  /** Absent if the node writes no audit log. */
+  readonly audit?: { readonly lostRecords: number } | undefined;
   readonly version: string;
   /** The number of log lines that this process has dropped. */
   lostLogLines(): number;
@@ -479,6 +481,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/observability',
     read: (source) => source.lostLogLines(),
+  },
+  kvorum_audit_records_lost_total: {
+    type: 'counter',
+    help: 'Audit records dropped because their destination could not keep up or failed.',
+    unit: '1',
+    from: 'server/observability',
+    read: ({ audit }) => audit?.lostRecords ?? 0,
   },
   kvorum_build_info: {
     type: 'gauge',

@@ -1,0 +1,66 @@
+// Writes the audit log as JSON lines. It has its own bounded buffer, so that it neither blocks the node nor
+// displaces the node's log. Records that do not fit are dropped and counted.
+
+import type { Clock, Millis, Timers } from '../../base/env.js';
+import type { AccessDecision, AccessObserver } from '../access/authorizer.js';
+import { auditRecordsOf, isAlwaysAudited, isAudited, type AuditLevel } from './audit-records.js';
+import { LogSink, type LogOutput } from './log-sink.js';
+
+export interface AuditLogOptions {
+  readonly level: AuditLevel;
+  readonly nodeId: string;
+  readonly output: LogOutput;
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+/** How long shutdown waits for the buffer to be written. */
+const lastRecordsMs: Millis = 1_000;
+/** Pino's numbers, so that tools for the node's log can read these lines too. */
+const levels = { info: 30, warn: 40, error: 50 } as const;
+
+export class AuditLog {
+  readonly observe: AccessObserver;
+  private readonly options: AuditLogOptions;
+  private readonly sink: LogSink;
+
+  constructor(options: AuditLogOptions) {
+    const { level, output, clock, timers } = options;
+    this.options = options;
+    const onRoom = (records: number): void =>
+      this.write(
+        levels.warn,
+        { event: 'auditRecordsLost', records, msg: `${records} audit records were dropped` },
+        true,
+      );
+    this.sink = new LogSink({ output, clock, timers, onRoom });
+    this.observe = Object.assign((decision: AccessDecision) => this.record(decision), {
+      ignoresAllowed: level !== 'all',
+      ignoresWrites: level === 'denied',
+    });
+  }
+
+  /** Records dropped since the start. */
+  get lostRecords(): number {
+    return this.sink.lostLines;
+  }
+
+  async stop(): Promise<void> {
+    await this.sink.flush(lastRecordsMs);
+    this.sink.close();
+  }
+
+  private record(decision: AccessDecision): void {
+    if (!isAudited(decision, this.options.level)) return;
+    const level = decision.outcome === 'denied' ? levels.warn : levels.info;
+    for (const record of auditRecordsOf(decision))
+      this.write(level, { event: 'audit', ...record }, isAlwaysAudited(decision));
+  }
+
+  private write(level: number, fields: object, usesReserve: boolean): void {
+    const { clock, nodeId: node } = this.options;
+    // The sink reserves space for errors. A flood of refusals must not displace an access change.
+    this.sink.lastLevel = usesReserve ? levels.error : level;
+    this.sink.write(`${JSON.stringify({ level, time: Math.floor(clock.wallMs()), node, ...fields })}\n`);
+  }
+}

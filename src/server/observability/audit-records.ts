@@ -1,0 +1,71 @@
+// Selects the decisions of access control that an audit level records, and turns them into records. Fields are
+// copied by name, so that nothing else in a request or result can reach the audit log.
+
+import { isUtf8 } from 'node:buffer';
+import { asBuffer, fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
+import type { AccessDecision } from '../access/authorizer.js';
+import type { KeyRight } from '../access/rights.js';
+import type { AuditConfig } from '../config/audit.js';
+
+export type AuditLevel = NonNullable<AuditConfig['level']>;
+type Json = Record<string, unknown>;
+
+/** These bound the size of a record, whatever a client sends. */
+const rangesMax = 128;
+const keyBytesMax = 256;
+const textLengthMax = 500;
+const changesMax = 128;
+
+/** Logins and access changes are recorded at every level. */
+export function isAlwaysAudited({ rights, outcome, changes }: AccessDecision): boolean {
+  return changes !== undefined || (rights.operation === 'login' && outcome === 'applied');
+}
+
+export function isAudited(decision: AccessDecision, level: AuditLevel): boolean {
+  const { outcome, rights } = decision;
+  if (level === 'all' || outcome === 'denied' || isAlwaysAudited(decision)) return true;
+  return level === 'writes' && outcome === 'applied' && rights.operation !== 'keepLeases';
+}
+
+/** One record, or several for a long list of access changes. */
+export function auditRecordsOf(decision: AccessDecision): Json[] {
+  const { user, principal, address, rights, outcome, refusal, result, changes = [] } = decision;
+  const { keys } = rights;
+  const record = {
+    outcome,
+    // The operation of a stream is its topic, which is the client's text.
+    operation: rights.operation.slice(0, textLengthMax),
+    user,
+    principal: principal.name,
+    tokenId: principal.tokenId,
+    address: address === '' ? undefined : address,
+    ranges: keys.length === 0 ? undefined : keys.slice(0, rangesMax).map(rangeToJson),
+    rangesOmitted: keys.length > rangesMax ? keys.length - rangesMax : undefined,
+    code: result?.code,
+    revision: result?.revision,
+    reason: refusal?.reason,
+    msg:
+      refusal?.message.slice(0, textLengthMax) ??
+      `audit: ${rights.operation.slice(0, textLengthMax)} ${outcome}`,
+  };
+  const records: Json[] = [];
+  for (let at = 0; at < changes.length; at += changesMax)
+    records.push({ ...record, changes: changes.slice(at, at + changesMax) });
+  return records.length === 0 ? [record] : records;
+}
+
+function rangeToJson({ right, start, end }: KeyRight): Json {
+  const json: Json = { right };
+  if (end === `${start}\0`) return withBound(json, 'key', start);
+  if (end === prefixEnd(start)) return withBound(json, 'prefix', start);
+  withBound(json, 'start', start);
+  return end === undefined ? json : withBound(json, 'end', end);
+}
+
+function withBound(json: Json, name: string, bound: ByteString): Json {
+  const bytes = asBuffer(fromByteString(bound.slice(0, keyBytesMax)));
+  if (isUtf8(bytes)) json[name] = bytes.toString();
+  else json[`${name}Base64`] = bytes.toString('base64');
+  if (bound.length > keyBytesMax) json['isTruncated'] = true;
+  return json;
+}

@@ -1,0 +1,58 @@
+// Mutants of access control in the HTTP API, of the limits per user and of the audit log.
+
+import type { Mutant } from './mutant.js';
+
+const limits = 'server/access/user-limits.ts';
+const tests = {
+  token: ['http', 'a bad bearer token never falls back to the certificate'],
+  user: ['http', 'a route that the node serves by itself needs a user'],
+  rate: ['user-limits', 'requests over the rate are refused, and other users are not affected'],
+  bytes: ['user-limits', 'a write over the byte rate delays later writes, but no reads and no keep-alives'],
+  streams: ['user-limits', 'a stream over the limit is refused until another one closes'],
+  stalled: ['audit', 'a stalled output loses refusals before access changes, and the loss is counted'],
+} as const;
+
+type Row = readonly [name: string, test: keyof typeof tests, file: string, find: string, replace: string];
+
+/** New rows go last, because a row's position is its id. */
+const rows: readonly Row[] = [
+  [
+    'a bad bearer token falls back to the certificate',
+    'token',
+    'gateway/http/authenticate.ts',
+    'backend.authenticate(token, address).catch(asUnauthenticated)',
+    'backend.authenticate(token, address).catch(() => principalOf(request.identity))',
+  ],
+  [
+    'an HTTP caller need not be a user',
+    'user',
+    'gateway/http/authenticate.ts',
+    "privilege: 'user'",
+    "privilege: 'anyone'",
+  ],
+  ['requests are not charged', 'rate', limits, 'allowance.requests--;', ''],
+  ['keep-alives are limited', 'bytes', limits, "kind === 'keepLeases' || ", ''],
+  [
+    'a closed stream keeps its slot',
+    'streams',
+    'server/access/guarded-streams.ts',
+    'freeSlot();\n        this.streams.delete(stream);',
+    'this.streams.delete(stream);',
+  ],
+  [
+    'refusals displace access changes from the audit log',
+    'stalled',
+    'server/observability/audit-log.ts',
+    'usesReserve ? levels.error : level',
+    'level',
+  ],
+];
+
+export const accessOperationMutants: readonly Mutant[] = rows.map(
+  ([name, test, file, find, replace], at) => ({
+    id: `AO${at + 1}`,
+    name,
+    test: { file: `test/access/${tests[test][0]}.test.ts`, name: tests[test][1] },
+    edits: [{ file, find, replace }],
+  }),
+);
