@@ -8,7 +8,9 @@ import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { kvLimits, type ClientOperation, type TransactionStep } from '../../src/kv/commands.js';
 import { etcdLevel, newestFeatureOf, commandLevels, thisSoftware } from '../../src/kv/format-level.js';
 import { subMax } from '../../src/kv/records/schema.js';
+import { copyVerified } from '../../src/kv/snapshot/copy.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
+import { tableKinds } from '../../src/kv/tables/index.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -40,6 +42,19 @@ function snapshotOf(source: FakeStore): FakeStore {
   const limits = { recordsMax: 2, bytesMax: 1_000 };
   expect(runTransfer(staging, { source, chunksMax: Infinity, limits })).toBe(true);
   return staging;
+}
+
+function rebuildOf(source: FakeStore): FakeStore {
+  const target = new FakeStore();
+  const outcomes: unknown[] = [];
+  const plan = { source, target, software: thisSoftware, kinds: tableKinds, dropsCompacted: true };
+  copyVerified(plan, (error) => outcomes.push(error));
+  for (let round = 0; round < 100 && outcomes.length === 0; round++) {
+    source.drain();
+    target.drain();
+  }
+  expect(outcomes).toEqual([undefined]);
+  return target;
 }
 
 function restoreOf(source: FakeStore): FakeStore {
@@ -119,7 +134,7 @@ test('a watch can start at a revision whose changes were kept, also after a rest
     expect(() => machine.getAt('a', 2)).toThrow('compacted');
     return seen;
   };
-  for (const store of [bench.store, snapshotOf(bench.store)]) {
+  for (const store of [bench.store, snapshotOf(bench.store), rebuildOf(bench.store)]) {
     expect(watchAfter(store, 2)).toEqual([[true, 'last']]);
     expect(watchAfter(store, 1)).toMatchObject({ code: 'COMPACTED' });
   }

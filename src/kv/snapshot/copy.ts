@@ -8,7 +8,7 @@ import { checkKnownLevel, type Software } from '../format-level.js';
 import { tablePrefixes, viewOfIdleStore } from '../pinned-view.js';
 import { failureOf } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
-import { versionKey, type GcProgress, type Version } from '../records/schema.js';
+import { prunedRevisionOf, versionKey, type GcProgress, type Version } from '../records/schema.js';
 import { CurrentVersions } from './current-versions.js';
 import type { OrderedStore, StoreOperation, StoreRecord, StoreView } from '../store.js';
 import type { TableKinds } from '../tables/index.js';
@@ -74,11 +74,12 @@ class Copy {
   }
 
   /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
-  private planRemoval({ applied: { compactedRevision }, removal }: ViewState): GcProgress {
-    if (!this.plan.dropsCompacted || compactedRevision === 0) return removal;
-    const current = new CurrentVersions(this.view, compactedRevision);
-    this.compacted = { end: versionKey(compactedRevision + 1, 0), current };
-    return { begun: compactedRevision, done: compactedRevision };
+  private planRemoval({ applied, removal }: ViewState): GcProgress {
+    const pruned = prunedRevisionOf(applied);
+    if (!this.plan.dropsCompacted || pruned === 0) return removal;
+    const current = new CurrentVersions(this.view, pruned);
+    this.compacted = { end: versionKey(pruned + 1, 0), current };
+    return { begun: pruned, done: pruned };
   }
 
   private readonly next: Done = (error) => {
