@@ -150,6 +150,10 @@ function createGate(
     cluster: certifiedCluster ?? 'kvorum',
     observe: observeAccess,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
+    isLaggingLeader: () =>
+      raft.role === 'leader' &&
+      stateMachine.appliedTerm < raft.currentTerm &&
+      context.formatLevel >= accessLevel,
     serve,
   });
 }

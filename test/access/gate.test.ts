@@ -18,7 +18,7 @@ const staleGet = (key: string): RequestFrame => ({
   key,
 });
 
-function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
+function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggingLeader = false) {
   const bench = new AccessBench();
   bench.change(...changes);
   const waiting = new Set<Reached>();
@@ -45,6 +45,7 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false) {
     cluster: 'c',
     observe: (decision) => decisions.push(decision),
     mayHaveMissedEnable: () => isCatchingUp,
+    isLaggingLeader: () => isLaggingLeader,
     serve: (_caller, frame) => served.push(frame),
   });
   const caller = new FakeCaller();
@@ -119,6 +120,26 @@ test('a node that is catching up serves no keys by a table that predates enable'
   bench.change({ kind: 'enable' });
   confirm();
   expect([served, events, caller.answers]).toMatchObject([[], ['DENIED'], [{ code: 'DENIED' }]]);
+});
+
+test('a new leader changes the cluster only by a table that includes earlier terms', () => {
+  const timed = { requestId: 1, timeoutMs: 10_000 };
+  const frames: RequestFrame[] = [
+    { kind: 'changeMember', ...timed, change: 'remove', nodeId: 'n2', by: undefined, address: undefined },
+    { kind: 'raiseFormat', ...timed, level: 9 },
+  ];
+  const operator: AccessChange = { kind: 'putRole', name: 'r', grants: [], verbs: ['operate'] };
+  const operating: AccessChange[] = [operator, userWith('ada', 'r'), { kind: 'enable' }];
+  const outcomesOf = (applied: AccessChange[], unapplied: AccessChange): string[] => {
+    const { bench, gate, caller, served, confirm } = gateOf(applied, false, true);
+    for (const frame of frames) gate.request(caller, frame);
+    bench.change(unapplied);
+    confirm();
+    return [...served, ...caller.answers].map((frame) => (frame.kind === 'error' ? frame.code : frame.kind));
+  };
+  expect(outcomesOf(operating, userWith('ada'))).toEqual(['DENIED', 'DENIED']);
+  expect(outcomesOf([], { kind: 'enable' })).toEqual(['DENIED', 'DENIED']);
+  expect(outcomesOf(operating, userWith('bob'))).toEqual(['changeMember', 'raiseFormat']);
 });
 
 test('the probe key reads as absent without a grant, and decisions are observed', () => {

@@ -26,6 +26,7 @@ const tests = {
   granted: ['access/gate', 'a right that was just granted elsewhere is not refused'],
   stale: ['access/gate', 'a node without a recent confirmation serves no stale reads and ends its watches'],
   catchingUp: ['access/gate', 'a node that is catching up serves no keys by a table that predates enable'],
+  newLeader: ['access/gate', 'a new leader changes the cluster only by a table that includes earlier terms'],
   probe: ['access/gate', 'the probe key reads as absent without a grant, and decisions are observed'],
   watch: [
     'access/revocation',
@@ -262,6 +263,13 @@ const rows: readonly Row[] = [
     'kv/backup/access.ts',
     "if (key.startsWith(accessKey('token'))) return;",
     '',
+  ],
+  [
+    'a new leader changes members by a stale table',
+    'newLeader',
+    gate,
+    'this.options.isLaggingLeader()',
+    'false',
   ],
 ];
 

@@ -25,6 +25,8 @@ export interface AccessGateOptions extends AuthorizerOptions, ConfirmationsOptio
   readonly cluster: string;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
+  /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
+  isLaggingLeader(): boolean;
   /** Passes an allowed request to the services. */
   serve(caller: Caller, frame: RequestFrame, write: AllowedWrite | undefined): void;
 }
@@ -67,7 +69,8 @@ export class AccessGate implements AccessChecks {
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.
     if (frame.kind !== 'login' && frame.kind !== 'join') this.callers.record(caller.principal.name);
-    if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
+    if (changesCluster(frame) && this.options.isLaggingLeader()) this.confirmFirst(caller, frame);
+    else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
   }
 
@@ -210,6 +213,11 @@ export class AccessGate implements AccessChecks {
   private closeConnectionsOf({ tokenId }: Principal): void {
     if (tokenId !== undefined) this.tokens.review(tokenId);
   }
+}
+
+/** Unlike writes, these requests carry no stamp, so nothing checks them again when they are applied. */
+function changesCluster({ kind }: RequestFrame): boolean {
+  return kind === 'changeMember' || kind === 'raiseFormat';
 }
 
 function bytesOf(frame: RequestFrame): number {
