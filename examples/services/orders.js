@@ -18,16 +18,24 @@ function apply(target, events) {
   }
 }
 
+let resynced = new Map();
+
+/** A resync replaces the users only once it is complete: after a reconnect, changes may follow instead. */
+function applyBatch({ event, isFirst, events, more }) {
+  if (event !== 'resync') return apply(users, events);
+  if (isFirst) resynced = new Map();
+  apply(resynced, events);
+  if (!more) users = resynced;
+}
+
 /**
  * Push: handles every change as it happens, from the first on. A service with its own database would store the
  * revision with each change, and start after it.
  */
 async function push() {
-  for await (const { event, isFirst, events } of watch('prefix=users/&after=0')) {
-    // The history is compacted, so the current users follow instead.
-    if (event === 'resync' && isFirst) users.clear();
-    for (const { kind, key } of events) console.log(`${kind} ${key}`);
-    apply(users, events);
+  for await (const batch of watch('prefix=users/&after=0')) {
+    for (const { kind, key } of batch.events) console.log(`${kind} ${key}`);
+    applyBatch(batch);
   }
 }
 
@@ -61,12 +69,7 @@ async function readAll() {
 
 /** Observer: starts with the current state and keeps it up to date. A resync replaces the copy at once. */
 async function observer() {
-  let next = users;
-  for await (const { isFirst, events, more } of watch('prefix=users/&current=true')) {
-    if (isFirst) next = new Map();
-    apply(next, events);
-    if (!more) users = next;
-  }
+  for await (const batch of watch('prefix=users/&current=true')) applyBatch(batch);
 }
 
 /** The copy may lag behind, so the transaction checks that the user is unchanged. */
