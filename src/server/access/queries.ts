@@ -38,7 +38,7 @@ export function accessResponse(
 }
 
 function pageOf(
-  table: AccessView,
+  table: Table,
   { requestId, section, after, user }: ListAccessRequest,
   callers: () => CallerSummary[],
 ): AccessPage {
@@ -79,7 +79,11 @@ function pageOf(
       return { ...empty, tokens, more };
     }
     case 'callers': {
-      const unknown = callers().filter(({ principal }) => !table.users.has(userNameOf(principal) ?? ''));
+      // The node's own principals have permissions without being users.
+      const unknown = callers().filter(
+        ({ principal }) =>
+          !table.users.has(userNameOf(principal) ?? '') && table.permissions.of(principal) === undefined,
+      );
       return { ...empty, callers: unknown.slice(0, listedCallersMax), more: false };
     }
     default:
