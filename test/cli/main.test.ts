@@ -11,7 +11,8 @@ describe('the program', () => {
       const name = nameOf(command);
       const alone = await createProgram(name.split(' '));
       expect(commandsOf(alone).map(nameOf), name).toContain(name);
-      expect(commandsOf(alone).length, name).toBeLessThan(10);
+      const others = commandsOf(alone).filter((other) => !nameOf(other).startsWith(`${name.split(' ')[0]} `));
+      expect(others.length, name).toBeLessThan(10);
     }
   });
 

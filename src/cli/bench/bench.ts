@@ -10,6 +10,7 @@ import { parseAddresses } from '../terminal/endpoints.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { integerListParser, integerParser, timeoutOption, wordListParser } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { tokenFromEnvironment } from '../terminal/token.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { runFailover, waitUntilWhole } from './failover.js';
 import { keyDistributions, type KeyDistribution } from './keys.js';
@@ -157,7 +158,8 @@ async function runBench(flags: BenchFlags): Promise<void> {
     const connectionCount = Math.min(flags.connections, Math.max(...flags.clients));
     for (let index = 0; index < connectionCount; index++) {
       const tls = own?.cluster.tls;
-      connections.push(await connect({ endpoints, tls, lazy: true, timeoutMs: flags.timeout }));
+      const token = own === undefined ? tokenFromEnvironment() : undefined;
+      connections.push(await connect({ endpoints, tls, token, lazy: true, timeoutMs: flags.timeout }));
     }
     const first = connections[0];
     if (first === undefined) throw new UsageError('--connections must be at least 1');

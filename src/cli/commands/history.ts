@@ -81,13 +81,14 @@ function differenceLines({ key, before, after }: Difference): string[] {
 }
 
 function addUndo(program: Command): void {
-  addClientFlags(program.command('undo'))
+  addRangeFlags(addClientFlags(program.command('undo')))
     .description(
       'restore the keys that a revision changed to their previous state; fails if any was modified since',
     )
     .argument('<revision>', 'the revision to undo', integerParser(1))
-    .action(async (revision: number, flags: ClientFlags) => {
-      const done = await withClient(flags, (client) => client.undo(revision, { timeoutMs: flags.timeout }));
+    .action(async (revision: number, flags: ClientFlags & RangeFlags) => {
+      const options = { ...rangeOf(flags), timeoutMs: flags.timeout };
+      const done = await withClient(flags, (client) => client.undo(revision, options));
       if (flags.json) await writeJson(done);
       else
         await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);

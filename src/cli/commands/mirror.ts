@@ -4,6 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
+import { accessWarning } from '../mirror/access-warning.js';
 import type * as MirrorModule from '../mirror/mirror.js';
 import { systemEnv } from '../mirror/system-env.js';
 import { clusterNamed } from '../terminal/clusters.js';
@@ -78,9 +79,12 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
   const run = (source: Kvorum): Promise<void> => {
     reached.source = true;
     const options = { source, range, overwrite, switchOver, signal, writer: randomUUID(), env: systemEnv };
-    return withClient(targetFlags, (target) => follow(new Mirror({ ...options, target }), flags, signal), {
-      needsLeader: true,
-    });
+    const mirrorTo = async (target: Kvorum): Promise<void> => {
+      const warning = await accessWarning(source, target);
+      if (warning !== undefined) printMessage(warning);
+      await follow(new Mirror({ ...options, target }), flags, signal);
+    };
+    return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
   try {
     await withClient(flags, run, { needsLeader: true });
@@ -113,7 +117,8 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
 function targetOf({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
   const named = typeof to === 'string' ? clusterNamed(to, toCert === undefined) : { endpoints: to };
   const { endpoints, ca, cert, key } = { ca: undefined, cert: undefined, key: undefined, ...named };
-  return { endpoints: [...endpoints], ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key, timeout };
+  const tls = { ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key };
+  return { endpoints: [...endpoints], ...tls, tokenVariable: 'KVORUM_TO_TOKEN', timeout };
 }
 
 async function follow(

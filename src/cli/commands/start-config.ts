@@ -125,7 +125,7 @@ export async function followJoin(
     if (isOwnCluster) await showCatchUp({ look: () => poll(client), wait, say: printMessage });
   };
   try {
-    await withClient(clientOf(flags.join), show, { signal });
+    await withClient({ ...clientOf(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
   } catch {
     // Ignore the error, because the node runs without this progress report. The `--join` address may no
     // longer exist, and the node's log reports any real problem.

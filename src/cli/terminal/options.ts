@@ -8,6 +8,7 @@ import { connect, type ConsistencyLevel, type KvorumClient } from '../../client/
 import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
+import { tokenFromEnvironment } from './token.js';
 
 /** Where a cluster of `kvorum dev` with default settings listens. */
 const defaultEndpoints = [0, 1, 2].map((offset) => `127.0.0.1:${defaultDevPort + offset}`);
@@ -21,6 +22,8 @@ export interface ClientFlags {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
+  /** The environment variable with the access token for this cluster. */
+  readonly tokenVariable?: string | undefined;
   readonly timeout: number;
   readonly json?: boolean;
 }
@@ -54,7 +57,10 @@ export function addClientFlags(command: Command): Command {
       )
       .addOption(timeoutOption('give up after this long', defaultTimeoutMs))
       .option('--json', 'print JSON: one document, or one line per record')
-      .hook('preAction', (_command, called) => applyNamedCluster(called))
+      .hook('preAction', (_command, called) => {
+        applyNamedCluster(called);
+        if (process.env['KVORUM_TOKEN'] !== undefined) called.setOptionValue('tokenVariable', 'KVORUM_TOKEN');
+      })
   );
 }
 
@@ -110,6 +116,8 @@ function formatSeconds(milliseconds: number): string {
 export interface WithClientOptions {
   /** Wait for a leader when connecting. Commands such as `status` work without one. */
   readonly needsLeader?: boolean;
+  /** Connect only to the endpoints, not to the other members. */
+  readonly endpointsOnly?: boolean;
   /** Aborts the wait for a leader. */
   readonly signal?: AbortSignal;
 }
@@ -118,15 +126,24 @@ export interface WithClientOptions {
 export async function withClient<T>(
   flags: ClientFlags,
   action: (client: KvorumClient) => Promise<T>,
-  { needsLeader = false, signal }: WithClientOptions = {},
+  { needsLeader = false, endpointsOnly, signal }: WithClientOptions = {},
 ): Promise<T> {
-  const { endpoints, ca, cert, key, timeout } = flags;
+  const { endpoints, ca, cert, key, tokenVariable, timeout } = flags;
+  const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
   // A function, so that long-running commands pick up renewed certificate files.
   const tls =
     (ca ?? cert ?? key) === undefined
       ? undefined
       : () => ({ ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] });
-  const client = await connect({ endpoints, tls, timeoutMs: timeout, lazy: !needsLeader, signal });
+  const client = await connect({
+    endpoints,
+    endpointsOnly,
+    tls,
+    token,
+    timeoutMs: timeout,
+    lazy: !needsLeader,
+    signal,
+  });
   try {
     return await action(client);
   } finally {
@@ -163,7 +180,7 @@ export function parseTtl(text: string): number {
 }
 
 /** Returns NaN if the text is not a duration. */
-function millisecondsOf(text: string): number {
+export function millisecondsOf(text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
     throw new InvalidArgumentError(`It needs a unit: ${number}s for seconds, ${number}ms for milliseconds.`);

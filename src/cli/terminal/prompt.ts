@@ -1,16 +1,31 @@
 // Prompts the user for a line of input on the terminal.
 
-import { createInterface } from 'node:readline/promises';
+import { createInterface, type Interface } from 'node:readline/promises';
+import { Writable } from 'node:stream';
 
 /** Returns the typed line, or an empty string on Ctrl-D. Ctrl-C ends the process as usual. */
 export async function ask(question: string): Promise<string> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  return (await readLine(createInterface({ input: process.stdin, output: process.stderr }), question)).trim();
+}
+
+/** Like `ask`, but does not echo or trim the line. */
+export async function askSecret(question: string): Promise<string> {
+  const output = new Writable({ write: (_chunk, _encoding, done) => done() });
+  // This turns the terminal's echo off, so it comes before the question.
+  const terminal = createInterface({ input: process.stdin, output, terminal: true, historySize: 0 });
+  process.stderr.write(question);
+  const line = await readLine(terminal, '');
+  process.stderr.write('\n');
+  return line;
+}
+
+async function readLine(terminal: Interface, question: string): Promise<string> {
   // Readline intercepts Ctrl-C, and does not settle `question` when its input closes, so both are handled
   // here.
   const closed = new Promise<string>((resolve) => terminal.once('close', () => resolve('')));
   terminal.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
   try {
-    return (await Promise.race([terminal.question(question), closed])).trim();
+    return await Promise.race([terminal.question(question), closed]);
   } finally {
     terminal.close();
   }

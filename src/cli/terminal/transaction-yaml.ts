@@ -38,7 +38,7 @@ const relations = new Set(['=', '!=', '<', '>']);
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
  * YAML comments rarely start that way.
  */
-const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
+export const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
