@@ -90,7 +90,7 @@ export function connectError(
     const message = 'connect was aborted before a leader responded';
     return withCodeInStack(new KvorumError('ABORTED', message, { details, cause: failure.cause }));
   }
-  if (isFinalRejection(failure)) {
+  if (isFinalRejection(failure) || failure.code === 'OVERLOADED') {
     return withCodeInStack(
       new KvorumError(failure.code, `connect: ${failure.message}`, { details, cause: failure }),
     );

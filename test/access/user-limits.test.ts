@@ -1,6 +1,7 @@
 // The limits of a user on one node: rates, connections and streams.
 
 import { expect, onTestFinished, test } from 'vitest';
+import { connectError } from '../../src/client/call-errors.js';
 import type { AccessUserLimits, KvorumError } from '../../src/client/index.js';
 import { changesAfter } from '../../src/gateway/http/watch-queue.js';
 import { backendOf } from '../gateway/backends.js';
@@ -50,7 +51,13 @@ test('limits apply only while access control is on, to connections that were ope
   await Promise.all([1, 2, 3].map(() => kv.get('a/1', soon)));
   await admin.access.enable();
   const second = cluster.client({ name: 'second', token });
-  await expect(second.get('a/1', { timeoutMs: 1_000 })).rejects.toMatchObject(overloaded('connections (1)'));
+  const error = (await second
+    .get('a/1', { timeoutMs: 1_000 })
+    .catch((found: unknown) => found)) as KvorumError;
+  expect(error).toMatchObject(overloaded('connections (1)'));
+  expect(connectError(error, 1_000, { words: '', endpoints: {} })).toMatchObject(
+    overloaded('connections (1)'),
+  );
   await kv.close();
   expect(await codeOf(second.get('a/1'))).toBe('OK');
 });

@@ -110,7 +110,6 @@ export class Authorizer {
   }
 
   applied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
-    if (operation.kind !== 'changeAccess' && this.observe?.ignoresWrites === true) return;
     const decision = { ...identityOf(requester), rights, outcome: 'applied', result } as const;
     if (operation.kind !== 'changeAccess') return this.observe?.(decision);
     const changes = operation.changes.map((change) => {

@@ -107,8 +107,10 @@ export class AccessGate implements AccessChecks {
   }
 
   writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
-    if (this.authorizer.observe === undefined) return;
-    if (command.authorization === undefined && command.operation.kind !== 'changeAccess') return;
+    const { observe } = this.authorizer;
+    if (observe === undefined) return;
+    const isIgnored = command.authorization === undefined || observe.ignoresWrites === true;
+    if (isIgnored && command.operation.kind !== 'changeAccess') return;
     this.authorizer.applied(caller, rightsOf(command), command, result);
   }
 

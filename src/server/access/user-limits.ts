@@ -110,6 +110,8 @@ function errorOf(user: User, { requests, bytes }: Allowance, isWrite: boolean): 
 
 /** A busy user must not lose its leases, or leave sessions open. */
 function isExempt(frame: RequestFrame): boolean {
+  // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
+  if (frame.kind === 'login' || frame.kind === 'join') return true;
   // A keep-alive over HTTP also reads the TTL of its lease.
   if (frame.kind !== 'write') return frame.kind === 'leases' && frame.limit === 1;
   try {
