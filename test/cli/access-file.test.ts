@@ -40,10 +40,13 @@ test('names and bounds that look like numbers stay as written', () => {
   });
 });
 
+test('a bound that YAML would cut off is rejected', () => {
+  expect(() => parse(withGrant('prefix: issue #42'))).toThrow('prefix would end before the #');
+});
+
 test.each([
   [withGrant('prefix:'), 'line 6, column 9: prefix is empty'],
   [withGrant('start: a\n        end: ~'), 'line 7, column 9: end is empty'],
-  [withGrant('prefix: issue #42'), 'prefix would end before the #'],
   [withGrant('prefixBase64: "?"'), 'must be base64'],
   [
     withGrant('start: a\n        ende: b'),

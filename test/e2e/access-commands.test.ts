@@ -195,7 +195,7 @@ test('a restored cluster is closed until recovery writes a root token', async ()
     await expect(open(old, addresses)).rejects.toMatchObject({ code: 'DENIED' });
 });
 
-test('start --recover-access on one member writes a root token for one hour, and logs no secret', async () => {
+test('start --recover-access on one member writes a root token for one hour, and audits it without the secret', async () => {
   await servers[2]?.stop();
   const dataDirectory = join(directory, 'n3');
   const flags = ['--cluster', join(directory, 'cluster.json'), '--data-dir', dataDirectory];
@@ -207,5 +207,6 @@ test('start --recover-access on one member writes a root token for one hour, and
   expect(identity).toMatchObject({ isEnabled: true, user: 'admin', roles: ['root'] });
   const { createdMs = 0, expiresMs } = (await root.access.tokens()).find(({ id }) => id === tokenId) ?? {};
   expect(expiresMs).toBe(createdMs + 3_600_000);
+  expect(node.stderr()).toMatch(/"event":"audit".*"operation":"recoverAccess"/);
   expect(node.stdout() + node.stderr()).not.toContain(token.trim().slice(-64));
 });

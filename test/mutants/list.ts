@@ -1,5 +1,6 @@
 // Lists all mutants, and those planned for features that do not exist yet.
 
+import { accessFileMutants } from './access-file.js';
 import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
 import { certificateMutants } from './certificates.js';
@@ -71,6 +72,7 @@ export const mutants: readonly Mutant[] = [
   ...etcdStateMutants,
   ...accessMutants,
   ...accessOperationMutants,
+  ...accessFileMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];
