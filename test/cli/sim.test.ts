@@ -87,7 +87,7 @@ describe('the report', () => {
     expect(json['coverage']).toEqual({ kill: { sum: 1, seeds: 1 }, elections: { sum: 9, seeds: 3 } });
     const text = report.lines().join('\n');
     expect(text).toContain('seeds 1 to 4: 1 passed, 3 failed, interrupted');
-    expect(text).toContain('safety, breaks logMatching on n1: first');
+    expect(text).toContain('safety, violates logMatching on n1: first');
     expect(text).toContain('fell over');
   });
 

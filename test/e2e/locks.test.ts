@@ -184,7 +184,7 @@ describe('lock', () => {
       // The current holder is reported only if the lookup is fast enough.
       const { code, stderr } = await until(async () => {
         const result = await kvorum(...parts, '--guard', guard);
-        return (result.code !== 4 || / now\b/.test(result.stderr)) && result;
+        return (result.code !== 4 || /current holder|no longer held/.test(result.stderr)) && result;
       }, 'the holder to be named');
       expect({ code, stderr }).toEqual({
         code: 4,
