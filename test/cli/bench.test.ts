@@ -132,7 +132,7 @@ describe('a comparison', () => {
     const now = report([better, { clients: 8 }], 4);
     const comparison = compareReports(before, now);
     expect(comparison).toMatchObject([{ clients: 1, rateRatio: 2, p99Ratio: 0.5, processorRatio: 0.5 }]);
-    expect(differences(before, now)).toEqual(['cores: then 2, now 4']);
+    expect(differences(before, now)).toEqual(['cores: 2 in the earlier run, 4 in this one']);
     expect(reportLines({ ...now, comparison }).at(-1)).toMatch(/^get +1 +1 +2\.00 +0\.50 +0\.50$/);
   });
 

@@ -140,7 +140,7 @@ describe('kvorum backup save', () => {
     const several = await kvorum(['backup', 'verify', '--json', ...names], { cwd });
     expect([several.code, several.stdout.trim().split('\n').length]).toEqual([1, 1]);
     const { stdout } = await kvorum(['backup', 'inspect', ...names], { cwd });
-    expect(stdout).toContain(`are equally up to date: up to entry`);
+    expect(stdout).toContain(`are equally up to date (log index`);
   });
 
   test('explains why it cannot save', async () => {

@@ -99,6 +99,10 @@ export const snapshotMutants: readonly Mutant[] = [
   {
     id: 'N2',
     name: 'a snapshot is installed behind the local commit index, while entries are still accepted',
+    test: {
+      file: 'test/server/storage.test.ts',
+      name: 'is rejected if its index is already committed, even where the log is compacted',
+    },
     edits: [
       {
         file: install,

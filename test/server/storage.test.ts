@@ -147,6 +147,19 @@ describe('a snapshot install', () => {
     expect(refused).toHaveLength(1);
   });
 
+  it('is rejected if its index is already committed, even where the log is compacted', () => {
+    const responses: SnapshotFrame[] = [];
+    const raft = { commitIndex: 20, termAt: () => undefined };
+    const { receiver } = new Installer(StorageBench.fresh(1).options, {
+      running: () => ({ current: firstCurrent, replica: { raft } }),
+      send: (_peer: string, frame: SnapshotFrame) => responses.push(frame),
+    } as unknown as InstallHost);
+    const offer = { kind: 'snapshotOffer', revision: 30, formatLevel: 1, appliedTerm: 3 } as const;
+    receiver.receive('n2', { ...offer, sendingId: 1, appliedIndex: 20 });
+    receiver.receive('n2', { ...offer, sendingId: 2, appliedIndex: 21 });
+    expect(responses).toMatchObject([{ sendingId: 1, state: 'refused' }]);
+  });
+
   it('is discarded if the log caught up, before or after the store was opened', () => {
     for (const responses of [[false], [true, false]]) {
       const bench = StorageBench.fresh(1);
