@@ -337,11 +337,16 @@ describe('the cluster file', () => {
     'raft.linkDownElectionMsMax': { linkDownElectionMsMin: 1 },
     'wal.quotaBytes': { segmentBytes: 65_536 },
   };
-  const settings = rowsOf('settings.md').flatMap(([cell = '', , bounds = '']) => {
-    const [min, max] = numbersOf(bounds);
-    const name = cell.replaceAll('`', '');
-    return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
-  });
+  // The etcd API's table also has settings that are not numbers, so its bounds are tested separately.
+  const rows = rowsOf('settings.md');
+  const isEtcdRow = ([cell = '']: string[]): boolean => cell.startsWith('`etcd.');
+  const settings = rows
+    .filter((row) => !isEtcdRow(row))
+    .flatMap(([cell = '', , bounds = '']) => {
+      const [min, max] = numbersOf(bounds);
+      const name = cell.replaceAll('`', '');
+      return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
+    });
 
   test('has its settings on the page', () => expect(settings.length).toBeGreaterThan(60));
 
@@ -353,6 +358,16 @@ describe('the cluster file', () => {
     expect(parse(bound)).toMatchObject({ [group]: { [field]: bound } });
     expect(() => parse(bound + step)).toThrow(`${name} must be`);
     expect(() => parse(bound + step)).toThrow(` ${bound.toLocaleString('en')}`);
+  });
+
+  test.each(['txnOpsMax', 'progressMs'])('etcd.%s', (field) => {
+    const [min = Number.NaN, max = Number.NaN] = numbersOf(
+      rows.find(([cell]) => cell === `\`etcd.${field}\``)?.[2] ?? '',
+    );
+    const parse = (value: number): unknown =>
+      parseClusterConfig({ members: members(1), etcd: { [field]: value } }, 'file');
+    for (const bound of [min, max]) expect(parse(bound)).toMatchObject({ etcd: { [field]: bound } });
+    for (const beyond of [min - 1, max + 1]) expect(() => parse(beyond)).toThrow(`etcd.${field} must be`);
   });
 
   test('voters', () => {

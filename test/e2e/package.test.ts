@@ -167,7 +167,15 @@ describe('an installed package', () => {
     expect(packagesLoadedBy('.')).toEqual(['msgpackr', 'ws']);
     expect(packagesLoadedBy('./kit')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
-    expect(packagesLoadedBy('./server')).toEqual(['level', 'msgpackr', 'pino', 'prom-client', 'ws', 'zod']);
+    expect(packagesLoadedBy('./server')).toEqual([
+      '@bufbuild/protobuf',
+      'level',
+      'msgpackr',
+      'pino',
+      'prom-client',
+      'ws',
+      'zod',
+    ]);
   });
 
   test("loads no server code for `import 'kvorum'`", async () => {
@@ -191,8 +199,9 @@ describe('an installed package', () => {
       .split('\n')
       .flatMap((url) => /\/kvorum\/dist\/(.+)$/.exec(url)?.[1] ?? []);
     expect(loaded).toContain('client/client.js');
-    // The client shares the wire format, the limits and the format levels with the server.
-    const allowed = /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level)\.js$/;
+    // The client shares the wire format, the limits, the format levels and the access model with the server.
+    const allowed =
+      /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level|access\/(model|encoding|validation))\.js$/;
     expect(loaded.filter((path) => !allowed.test(path))).toEqual([]);
   });
 

@@ -71,8 +71,8 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     [{ k: 7 }, 'k is 7, not a string'],
     [{ v: undefined }, 'v is missing, not a string'],
     [{ v: null }, 'v is null, not a string'],
-    [{ exp: 'b' }, 'exp is "b", but a put has none'],
-    [{ op: 'get', out: { st: 'ok', v: null } }, 'v is "a", but a get has none'],
+    [{ exp: 'b' }, 'exp is "b", but this field is not allowed for a put'],
+    [{ op: 'get', out: { st: 'ok', v: null } }, 'v is "a", but this field is not allowed for a get'],
     [{ op: 'cas' }, 'exp is missing, not a string or null'],
     [{ call: -1 }, 'call is -1, not an integer of 0 .. 2^53-1'],
     [{ call: 1.5 }, 'call is 1.5, not an integer'],
@@ -86,7 +86,7 @@ describe('an invalid line is rejected with its number, field and reason', () => 
     [{ out: undefined }, 'out is missing, not an object'],
     [{ out: [] }, 'out is [], not an object'],
     [{ out: {} }, 'out.st is missing, not one of ok, fail, unknown'],
-    [{ out: { st: 'ok', v: 'a' } }, 'out.v is "a", but a put with out.st "ok" has none'],
+    [{ out: { st: 'ok', v: 'a' } }, 'out.v is "a", but this field is not allowed for a put with out.st "ok"'],
     [{ out: { st: 'ok', rev: -1 } }, 'out.rev is -1, not an integer'],
     [{ out: { st: 'ok', ver: '1' } }, 'out.ver is "1", not an integer'],
     [{ op: 'get', v: null }, 'out.v is missing, not a string or null'],
@@ -110,7 +110,7 @@ describe('an invalid line is rejected with its number, field and reason', () => 
   });
 
   it.each([
-    ['put', [], 'steps is [], but a put has none'],
+    ['put', [], 'steps is [], but this field is not allowed for a put'],
     ['txn', 'append', 'steps is "append", not a list'],
     ['txn', [7], 'steps[0] is 7, not an object'],
     ['txn', [{ op: 'pop', k: 'x' }], 'steps[0].op is "pop", not one of append, list, add, set'],

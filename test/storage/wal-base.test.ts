@@ -53,7 +53,9 @@ describe('a log created with a base', () => {
   it('rejects an entry that does not follow its base', () => {
     const world = new World(1);
     const first = { ...entry(41), term: 5 };
-    expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(/of term 6/);
+    expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(
+      /of the higher term 6/,
+    );
     expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(/follows/);
   });
 

@@ -126,6 +126,11 @@ describe('protobuf', () => {
     expect(() => parseBody(Buffer.alloc(70_000, '['))).toThrow(etcdErrors.requestTooLarge);
   });
 
+  test('the largest int64 survives decoding and encoding', () => {
+    const limitField = Uint8Array.of(0x18, ...Array<number>(8).fill(0xff), 0x7f);
+    expect(encodeMessage('RangeRequest', decodeMessage('RangeRequest', limitField))).toEqual(limitField);
+  });
+
   test('corrupt input is decoded to a message that can be encoded, or is rejected with a status', () => {
     const edits = fc.array(fc.tuple(fc.nat(60), fc.nat(255)), { minLength: 1, maxLength: 4 });
     const property = fc.property(edits, fc.nat(400), (changes, length) => {

@@ -21,6 +21,8 @@ import {
 
 /** The shared writer is replaced after a larger message, so that it does not retain a large buffer. */
 const retainedBytesMax = 1_048_576;
+const int64Max = 2n ** 63n - 1n;
+const uint64Max = 2n ** 64n - 1n;
 let sharedWriter: BinaryWriter | undefined;
 
 /** Events are encoded once for all watchers that receive the same object. */
@@ -64,7 +66,10 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
     case 'int64':
     case 'uint64':
       // The 64-bit writers go through BigInt, which is much slower.
-      return (value as number) >>> 0 === value ? writer.uint32(value) : writer.int64(BigInt(value as number));
+      if ((value as number) >>> 0 === value) return writer.uint32(value);
+      return type.kind === 'int64'
+        ? writer.int64(atMost(value as number, int64Max))
+        : writer.uint64(atMost(value as number, uint64Max));
     case 'bigInt64':
       return writer.int64(value as bigint);
     case 'bigUint64':
@@ -86,6 +91,12 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
     default:
       return assertNever(type);
   }
+}
+
+/** The largest 64-bit integers round up to a power of two when they are decoded as numbers. */
+function atMost(value: number, max: bigint): bigint {
+  const exact = BigInt(value);
+  return exact > max ? max : exact;
 }
 
 function wireTypeOf({ kind }: FieldType): WireType {
