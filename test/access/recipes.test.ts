@@ -39,14 +39,18 @@ test('a part of the kit needs only its prefix, and a follower or a client of a s
   expect(seen).toEqual([7]);
 
   const doubling = task(await owner('task'), 'task/', { input: z.number(), output: z.number() });
-  await using _worker = doubling.work((input) => 2 * input);
+  await using worker = doubling.work((input) => 2 * input);
+  const errors: unknown[] = [];
+  worker.on('error', (error) => errors.push(error));
   expect(await (await doubling.start(4)).result()).toBe(8);
+  expect(errors).toEqual([]);
 
   expect(await once(await owner('once'), 'once/')('id', {}, () => 'done')).toBe('done');
 
-  await using _registration = await service(await owner('api'), 'api/').register({ address: 'a:1' });
+  const registration = await service(await owner('api'), 'api/').register({ address: 'a:1' });
   await using instances = await service((await user('client', readOnly('api/'))).kv, 'api/').discover();
   expect(instances.pick()?.address).toBe('a:1');
+  await registration[Symbol.asyncDispose]();
 
   const { applied } = await migrate(await owner('schema'), 'schema/', [{ id: 'first', up: () => undefined }]);
   expect(applied).toHaveLength(1);

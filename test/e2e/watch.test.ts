@@ -48,7 +48,7 @@ describe('watch', () => {
     const { client } = shared;
     await client.put('lines/a', 'old');
     const first = startWatch('--prefix', 'lines/', '--previous');
-    await untilPrints(first, /watching from revision \d+ on/);
+    await untilPrints(first, /watching from revision \d+\n/);
     const { revision } = await client.put('lines/a', 'one\ntwo');
     await client.delete('lines/a');
     const elsewhere = await client.put('elsewhere', '');

@@ -13,7 +13,9 @@ import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
-import { openAccess, unexpected } from './open-access.js';
+import { accessResponse } from '../../src/server/access/queries.js';
+import { errorResponse } from '../../src/server/api/caller.js';
+import { openAccess } from './open-access.js';
 
 export class CountingStore extends FakeStore {
   bytesRead = 0;
@@ -54,7 +56,10 @@ export class HeavyWorld {
     this.machine = openMachine(this.store, cacheBytesMax);
     const wake = (): void => void (this.isWoken = true);
     this.reads = new Reads({
-      access: openAccess,
+      access: {
+        ...openAccess,
+        query: (frame, principal) => accessResponse(this.machine.access, frame, principal, 0, () => []),
+      },
       stateMachine: this.machine,
       clock: this.time.clock,
       timers: this.time.timers,
@@ -75,7 +80,7 @@ export class HeavyWorld {
     const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
       access: openAccess,
-      login: unexpected,
+      login: (caller, { requestId }) => caller.respond(errorResponse(requestId, 'DENIED', 'unknown user')),
       proposals: new Proposals(limits, commandLevels.principal),
       reads: this.reads,
       statuses: this.statuses,

@@ -96,7 +96,7 @@ const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => C
     requestId,
     timeoutMs: 1_000,
     user: 'ada',
-    password: new Uint8Array(1_024),
+    password: new Uint8Array(512),
   }),
   leases: (requestId) => ({ kind: 'leases', requestId, ...read, after: 0, limit: 10_000 }),
   leaseKeys: (requestId) => {

@@ -3,6 +3,7 @@
 import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
+import type { startServer as StartServer } from '../../gateway/start.js';
 import type { BackupFile } from '../../server/backup/file.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { RunningServer } from '../../server/server.js';
@@ -146,7 +147,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   });
   const tooFew = whyNotLoadable(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
-  const { startServer } = await import('../../gateway/start.js');
+  const { startServer } = await loadServer();
   const { name, dataDirectory, readCluster, join } = await resolveStartConfig(flags, stopping.signal);
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
@@ -234,4 +235,18 @@ function listenForStop(): Promise<void> {
       if (!process.connected) stop(exitCodes.failure);
     }
   });
+}
+
+/**
+ * Loads the server layer by layer. Node opens all new imports of a module graph concurrently, so a single
+ * import would need more than `loadingFilesMin` file descriptors.
+ */
+async function loadServer(): Promise<{ startServer: typeof StartServer }> {
+  await import('../../server/replica/replica.js');
+  await import('../../server/services.js');
+  await import('../../server/listeners.js');
+  await import('../../server/node.js');
+  await import('../../server/server.js');
+  await import('../../gateway/gateway.js');
+  return import('../../gateway/start.js');
 }
