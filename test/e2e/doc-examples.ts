@@ -18,6 +18,8 @@ export function blocksOf(page: string, language: string): string[] {
   return [...page.matchAll(pattern)].map((match) => match[1] ?? '');
 }
 
+const parsedFiles = new Map<string, ts.SourceFile | undefined>();
+
 /** The compiler errors of programs that use the package, under strict settings. */
 export function compileErrorsOf(examples: readonly string[]): string[] {
   const options: ts.CompilerOptions = {
@@ -37,16 +39,23 @@ export function compileErrorsOf(examples: readonly string[]): string[] {
   host.fileExists = (file) => sources.has(file) || fileExists(file);
   host.getSourceFile = (file, version, ...rest) => {
     const text = sources.get(file);
-    return text === undefined
-      ? getSourceFile(file, version, ...rest)
-      : ts.createSourceFile(file, text, version);
+    if (text !== undefined) return ts.createSourceFile(file, text, version);
+    if (!parsedFiles.has(file)) parsedFiles.set(file, getSourceFile(file, version, ...rest));
+    return parsedFiles.get(file);
   };
-  return ts
-    .getPreEmitDiagnostics(ts.createProgram([...sources.keys()], options, host))
-    .filter(
-      ({ file }) => file === undefined || sources.has(file.fileName) || file.fileName.includes('/dist/'),
-    )
-    .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
+  const program = ts.createProgram([...sources.keys()], options, host);
+  // Checking the declarations of Node and the standard library as well would take most of the time.
+  const checked = program
+    .getSourceFiles()
+    .filter(({ fileName }) => sources.has(fileName) || fileName.startsWith(join(root, 'dist')));
+  return [
+    ...program.getOptionsDiagnostics(),
+    ...program.getGlobalDiagnostics(),
+    ...checked.flatMap((file) => [
+      ...program.getSyntacticDiagnostics(file),
+      ...program.getSemanticDiagnostics(file),
+    ]),
+  ].map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
 }
 
 /** The example with the endpoints of `kvorum dev` replaced by those of a cluster. */

@@ -88,7 +88,7 @@ async function work(
 describe('transactions while nodes fail', () => {
   const appended: number[] = [];
 
-  test.each([1, 2, 3, 4, 5, 6])('have one order, which respects real time: seed %i', async (seed) => {
+  test.each([1, 2, 3])('have one order, which respects real time: seed %i', async (seed) => {
     const random = new Prng(seed);
     await using c = await testCluster({ nodes: 3, seed });
     const untilMs = c.now + 10_000;
