@@ -3,6 +3,7 @@
 // then. The meaning of a released level and the level of a command never change, because replicas of
 // different versions rely on both.
 
+import { assertNever } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
 import {
   kvLimits,
@@ -104,16 +105,38 @@ export function newestFeatureOf(
 }
 
 function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
-  if (part.kind === 'put') return part.keepValue === true || part.keepLease === true || isLarge(part.value);
-  if (part.kind === 'deleteRange') return part.bulk === true;
-  if (part.kind === 'compact') return part.keepsChanges === true;
-  if (part.kind === 'grantLease') return part.shared === true;
-  if (part.kind !== 'transaction') return part.kind === 'readable';
-  return (
-    part.compare.some((compare) => compare.kind === 'value' && isLarge(compare.value)) ||
-    part.success.some(usesEtcdOption) ||
-    part.failure.some(usesEtcdOption)
-  );
+  switch (part.kind) {
+    case 'put':
+      return part.keepValue === true || part.keepLease === true || isLarge(part.value);
+    case 'deleteRange':
+      return part.bulk === true;
+    case 'compact':
+      return part.keepsChanges === true;
+    case 'grantLease':
+      return part.shared === true;
+    case 'readable':
+      return true;
+    case 'transaction':
+      return (
+        part.compare.some((compare) => compare.kind === 'value' && isLarge(compare.value)) ||
+        part.success.some(usesEtcdOption) ||
+        part.failure.some(usesEtcdOption)
+      );
+    case 'beginRevisions':
+    case 'changeAccess':
+    case 'closeSession':
+    case 'delete':
+    case 'get':
+    case 'keepLeases':
+    case 'mutate':
+    case 'putStamped':
+    case 'raiseRevision':
+    case 'range':
+    case 'revokeLease':
+      return false;
+    default:
+      return assertNever(part);
+  }
 }
 
 /** Whether only software that supports `etcdLevel` can store or decode this value. */

@@ -6,6 +6,7 @@
 // An incomplete backup never produces a store. Version numbers reveal gaps in a key's history, and the
 // content hash reveals any other missing record.
 
+import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { KvorumError } from '../../base/errors.js';
@@ -143,18 +144,24 @@ export class RestoreWriter {
   }
 
   take(part: SavedPart): void {
-    if (part.kind === 'versions') {
-      for (const version of part.versions) this.takeVersion(version);
-    } else if (part.kind === 'access') {
-      for (const item of part.items) {
-        const { key, value } = restoredAccessRecord(item, this.lastAccessKey);
-        this.lastAccessKey = key;
-        this.addTableRecord(key, value);
-      }
-    } else {
-      for (const revisionTime of part.moments) {
-        this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.raisedBy });
-      }
+    switch (part.kind) {
+      case 'versions':
+        for (const version of part.versions) this.takeVersion(version);
+        return;
+      case 'access':
+        for (const item of part.items) {
+          const { key, value } = restoredAccessRecord(item, this.lastAccessKey);
+          this.lastAccessKey = key;
+          this.addTableRecord(key, value);
+        }
+        return;
+      case 'moments':
+        for (const revisionTime of part.moments) {
+          this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.raisedBy });
+        }
+        return;
+      default:
+        assertNever(part);
     }
   }
 

@@ -1,6 +1,7 @@
 // Adapts responses for clients of protocol 3, which close their connection on a value above 1 MiB or on a
 // field that they do not know. Such a value fails only the request that reads it.
 
+import { assertNever } from '../../base/assert.js';
 import { kvLimits, type KeyRecord } from '../../kv/commands.js';
 import { isLarge } from '../../kv/format-level.js';
 import { errorResponse, type ResponseFrame } from './caller.js';
@@ -17,11 +18,35 @@ export function forProtocol3(frame: ResponseFrame): ResponseFrame {
 }
 
 function hasLargeValue(frame: ResponseFrame): boolean {
-  if (frame.kind === 'got') return isLargeRecord(frame.record);
-  if (frame.kind === 'written') return isLargeRecord(frame.current);
-  if (frame.kind === 'page') return frame.records.some(isLargeRecord);
-  if (frame.kind === 'changed') return frame.changes.some(isLargeRecord);
-  return frame.kind === 'transacted' && frame.results.some(({ records }) => records.some(isLargeRecord));
+  switch (frame.kind) {
+    case 'got':
+      return isLargeRecord(frame.record);
+    case 'written':
+      return isLargeRecord(frame.current);
+    case 'page':
+      return frame.records.some(isLargeRecord);
+    case 'changed':
+      return frame.changes.some(isLargeRecord);
+    case 'transacted':
+      return frame.results.some(({ records }) => records.some(isLargeRecord));
+    case 'accessExplained':
+    case 'accessPage':
+    case 'counted':
+    case 'dated':
+    case 'error':
+    case 'formatRaised':
+    case 'identity':
+    case 'joined':
+    case 'leaseKeys':
+    case 'leases':
+    case 'loggedIn':
+    case 'memberChanged':
+    case 'members':
+    case 'status':
+      return false;
+    default:
+      return assertNever(frame);
+  }
 }
 
 export function isLargeRecord(record: Pick<KeyRecord, 'value'> | undefined): boolean {
