@@ -100,7 +100,11 @@ describe('a client with a certificate of the cluster', () => {
       /its key usage does not allow this TLS role \(client or server\);/,
       () => issued(shop, 'user/stock'),
     ],
-    ['a certificate that has expired', /the certificate or its CA has expired/, () => issued(shop, 'node/n1', { during: expired })],
+    [
+      'a certificate that has expired',
+      /the certificate or its CA has expired/,
+      () => issued(shop, 'node/n1', { during: expired }),
+    ],
     ['one that is not valid yet', /not valid yet/, () => issued(shop, 'node/n1', { during: early })],
   ])('rejects %s before sending any data', async (_what, words, shown) => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {

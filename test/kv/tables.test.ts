@@ -293,7 +293,14 @@ describe('a table of the registry', () => {
 
   it('is ordered by key prefix, regardless of registry order', () => {
     const { kinds } = withTicks();
-    expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual(['A/', 'C/', 'E/', 'Q/', 'R/', 'S/']);
+    expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual([
+      'A/',
+      'C/',
+      'E/',
+      'Q/',
+      'R/',
+      'S/',
+    ]);
   });
 });
 

@@ -14,10 +14,10 @@ import { VirtualTime } from './snapshot-world.js';
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
 
 /** Files that declare or consume events rather than report them. */
-const declarations = ['events.ts', 'event-lines.ts', 'event-log.ts'];
+const declarations = ['events.ts', 'log-messages.ts', 'event-log.ts'];
 
-function tellers(): string {
-  return ['server', 'storage', 'transport']
+function reportingSources(): string {
+  return ['server', 'storage', 'transport', 'gateway']
     .flatMap((directory) =>
       readdirSync(`${source}${directory}`, { recursive: true, encoding: 'utf8' })
         .filter((path) => path.endsWith('.ts') && !declarations.some((name) => path.endsWith(name)))
@@ -27,10 +27,10 @@ function tellers(): string {
 }
 
 test('every kind of event is reported somewhere', () => {
-  const code = tellers();
+  const code = reportingSources();
   expect(nodeEventKinds.length).toBeGreaterThan(40);
   expect(nodeEventKinds.filter((kind) => !code.includes(`'${kind}'`))).toEqual([]);
-  expect(code.includes("'nobodyTellsThis'")).toBe(false);
+  expect(code.includes("'unreportedKind'")).toBe(false);
 });
 
 describe('the log', () => {

@@ -160,7 +160,11 @@ describe('an inbound connection', () => {
       { ...member, ...issued(ca, 'node/n2', { cluster: 'x' }) },
       'it belongs to the cluster x',
     ],
-    ['an expired one', { ...member, ...issued(ca, 'node/n2', { during: expired }) }, 'the certificate or its CA has expired'],
+    [
+      'an expired one',
+      { ...member, ...issued(ca, 'node/n2', { during: expired }) },
+      'the certificate or its CA has expired',
+    ],
     [
       'one of another authority',
       { ...member, ...issued(unauthenticated, 'node/n2') },
