@@ -80,5 +80,5 @@ const sections: Readonly<Record<string, string>> = {
 };
 
 test('the command reference matches the CLI', async () => {
-  await expectSections('reference/cli.md', sections);
+  await expectSections('command-line.md', sections);
 });

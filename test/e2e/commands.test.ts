@@ -407,7 +407,7 @@ describe('errors with --json', () => {
 });
 
 describe('the command-line reference', () => {
-  const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/command-line.md', import.meta.url), 'utf8');
   const examples = [...page.matchAll(/^kvorum (.*\S) +# (\{.*)$/gm)].map(([, line = '', json = '']) => ({
     parts: line.split(' '),
     expected: JSON.parse(json) as Record<string, unknown>,

@@ -66,6 +66,7 @@ function addImport(program: Command): void {
     .description(
       'import the keys of an export or of a running etcd; keys that already have the value are skipped, so the same command resumes an interrupted import',
     )
+    .usage('[options] <file>\n       kvorum import [options] --from-etcd <endpoints>')
     .argument('[file]', 'export file, validated completely before any write; - streams it from stdin')
     .option('--if-absent', 'skip keys that already exist')
     .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')

@@ -35,7 +35,7 @@ export const exitCodes = {
 
 export type ExitKind = keyof typeof exitCodes;
 
-/** The description of each code, for docs/reference/cli.md and for errors without a message. */
+/** The description of each code, for docs/command-line.md and for errors without a message. */
 export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   ok: 'success',
   failure: 'failure; see the error message',
