@@ -1,4 +1,4 @@
-// What the commands for the kit share: their first argument, and the printing of rows.
+// Helpers for the kit's commands: their first argument, and row output.
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';

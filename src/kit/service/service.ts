@@ -1,4 +1,4 @@
-// `service`: validates the arguments of registration and discovery.
+// The entry point for service registration and discovery. It validates arguments and delegates.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

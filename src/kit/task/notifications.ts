@@ -1,4 +1,5 @@
-// A watch that only wakes its reader. The data are read from the keys, so a gap in history needs no replay.
+// Wakes the readers of a task queue when its keys change. They read the keys themselves, so a gap in history
+// needs no replay.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';
