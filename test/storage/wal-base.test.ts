@@ -56,7 +56,9 @@ describe('a log created with a base', () => {
     expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(
       /of the higher term 6/,
     );
-    expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(/is not contiguous/);
+    expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(
+      /is not contiguous/,
+    );
   });
 
   it('is complete or absent after a power cut at any step of its creation', () => {
