@@ -1,4 +1,4 @@
-// `rightsOf`: what a request or stream needs, whatever its protocol and whoever sends it. It depends only on
+// `rightsOf`: what a request or stream needs, regardless of its protocol and its caller. It depends only on
 // the request, so a transaction needs the rights of both branches. Anything that reveals a key's value or
 // metadata needs read, even as part of a write.
 
