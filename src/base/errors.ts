@@ -41,7 +41,7 @@ export const errorCodes = {
   INVALID_VALUE: { retryable: false },
   /** A key, value, command or range exceeds its size limit. The message names the limit. */
   TOO_LARGE: { retryable: false },
-  /** The log or the disk has reached its quota. Reads, deletes and replication still work. */
+  /** The store or the log has reached its quota, or the disk is nearly full. Reads, deletes and replication still work. */
   NO_SPACE: { retryable: true },
   /**
    * The client's session is unknown or has expired, for example after a minute without a connection, so the

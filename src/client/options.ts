@@ -631,6 +631,11 @@ export interface NodeReport extends Partial<
   readonly spaceShortage?: string;
   /** Writes that it rejected with `NO_SPACE` or `OVERLOADED` since it started or installed a snapshot. */
   readonly refusedWrites?: number;
+  /**
+   * The size of its live keys and values, its store quota, and the size from which it warns. Absent without a
+   * quota.
+   */
+  readonly quota?: { readonly dataBytes: number; readonly quotaBytes: number; readonly warningBytes: number };
 }
 
 /** The result of `status`: the leader, the quorum and each node's report. */

@@ -122,6 +122,7 @@ function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
   return {
     ...(diskFreeBytes === undefined ? {} : { diskFreeBytes }),
     ...(spaceShortage === undefined ? {} : { spaceShortage }),
+    ...(health.quota === undefined ? {} : { quota: health.quota }),
     refusedWrites: refusedNoSpace + refusedOverloaded,
   };
 }

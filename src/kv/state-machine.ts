@@ -14,9 +14,11 @@ import type {
   KeyRecord,
   LeaseId,
   Revision,
+  SessionHeader,
   SessionId,
   SessionSlot,
 } from './commands.js';
+import { DataSize } from './data-size.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
 import { Memtables } from './memtables.js';
@@ -88,6 +90,7 @@ export class StateMachine {
   private readonly software: Software;
   private readonly executor: Executor;
   private readonly hashes = new StateHashes();
+  private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
   private readonly unpaced: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
@@ -173,6 +176,11 @@ export class StateMachine {
   /** The estimated size of all versions and tombstones ever superseded. */
   get supersededBytes(): number {
     return this.change.supersededBytes;
+  }
+
+  /** The size of the live keys and values; `undefined` until `measureData` has succeeded. */
+  get dataBytes(): number | undefined {
+    return this.dataSize.bytes;
   }
 
   /** Largest cluster time of all entries applied. */
@@ -326,6 +334,16 @@ export class StateMachine {
   slotOf(sessionId: SessionId): SessionSlot | undefined {
     assert(this.context === undefined, 'cannot look up a slot while an entry is partly applied');
     return this.tables.sessions.slotOf(sessionId);
+  }
+
+  /** Whether the command was applied and its result is still cached, so that a retry has no effect. */
+  hasResult(header: SessionHeader): boolean {
+    return this.tables.sessions.hasResult(header);
+  }
+
+  /** Scans all keys once, after which `dataBytes` stays current. Fails like `range`. */
+  measureData(pace: Pace, done: Done): void {
+    this.dataSize.measure(this.scanSource, pace, done);
   }
 
   /** The current record of a key. */
@@ -508,6 +526,7 @@ export class StateMachine {
       this.removal.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.change.content.set(applied.contentHigh, applied.contentLow);
     }
+    if (this.visibleRevision === 0) this.dataSize.startEmpty();
     this.frozenIndex = this.visibleIndex;
     this.durableIndex = this.visibleIndex;
     this.hashes.push(this.visibleIndex, this.stateHigh, this.stateLow);
@@ -568,6 +587,7 @@ export class StateMachine {
     this.visibleClusterTimeMs = context.clusterTimeMs;
     this.visibleWallTimeMs = context.wallTimeMs;
     this.visibleFormatLevel = context.formatLevel;
+    this.dataSize.growthBytes = this.change.growthBytes;
     this.tables.publishSizes();
     this.hashes.push(context.index, high, low);
     this.context = undefined;

@@ -10,6 +10,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import type { CommandResult, LeaseId, ResultOf, Revision } from './commands.js';
+import { dataBytesOf } from './data-size.js';
 import { isLarge } from './format-level.js';
 import type { Memtables } from './memtables.js';
 import { milestonesAfter, clearCompactedLinks, noSkipLinks, skipsOf } from './records/skip-list.js';
@@ -40,6 +41,8 @@ export class WriteTxn {
   hasLargeValues = false;
   /** Total size of all versions and tombstones ever superseded. */
   supersededBytes = 0;
+  /** How much the live keys and values have grown since this instance was created. Not replicated state. */
+  growthBytes = 0;
   private readonly moments: RevisionTimeTable;
   private readonly leases: LeaseTable;
   private readonly revisionTimesLevel: number;
@@ -108,6 +111,8 @@ export class WriteTxn {
       this.supersede(key, existing.valueBytes);
     }
     this.content.add(hashHigh, hashLow);
+    this.growthBytes +=
+      existing === undefined ? dataBytesOf(key, value.length) : value.length - existing.valueBytes;
     if (isLarge(value)) this.hasLargeValues = true;
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
@@ -144,6 +149,7 @@ export class WriteTxn {
     // Count both the old version and the tombstone, which compaction also removes.
     this.supersede(key, existing.valueBytes);
     this.supersede(key, 0);
+    this.growthBytes -= dataBytesOf(key, existing.valueBytes);
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,

@@ -198,6 +198,9 @@ type FormatEvent =
 type SpaceEvent =
   | { readonly kind: 'diskNearlyFull'; readonly freeBytes: number }
   | { readonly kind: 'diskHasRoom'; readonly freeBytes: number }
+  | { readonly kind: 'storeQuotaWarning'; readonly dataBytes: number; readonly quotaBytes: number }
+  | { readonly kind: 'storeQuotaExceeded'; readonly dataBytes: number; readonly quotaBytes: number }
+  | { readonly kind: 'storeQuotaCleared'; readonly dataBytes: number; readonly quotaBytes: number }
   /** Reported at each disk check while there is too little space to receive a snapshot. */
   | { readonly kind: 'stagingRoomLow'; readonly freeBytes: number; readonly keptFreeBytes: number }
   | { readonly kind: 'stagingHasRoom'; readonly freeBytes: number; readonly keptFreeBytes: number };

@@ -67,7 +67,12 @@ export class Services implements ReplicaServices {
   }
 
   get health(): NodeHealth {
-    return healthOf(this.replica.context, this.replica.freeSpace, this.requests.refusedWrites);
+    return healthOf(
+      this.replica.context,
+      this.replica.freeSpace,
+      this.requests.refusedWrites,
+      this.replica.quota,
+    );
   }
 
   get pendingRequests(): { readonly writes: number; readonly writeBytes: number; readonly reads: number } {

@@ -135,11 +135,20 @@ function quorumLines(status: ClusterStatus): string[] {
   return lines;
 }
 
-function capacityLines({ id, spaceShortage, refusedWrites = 0 }: NodeReport): string[] {
+function capacityLines({ id, spaceShortage, refusedWrites = 0, quota }: NodeReport): string[] {
   return [
+    ...quotaLines(id, quota),
     ...(spaceShortage === undefined ? [] : [`${id}: no space for writes: ${spaceShortage}`]),
     ...(refusedWrites === 0 ? [] : [`${id}: writes refused for lack of space or overload: ${refusedWrites}`]),
   ];
+}
+
+function quotaLines(id: string, quota: NodeReport['quota']): string[] {
+  if (quota === undefined) return [];
+  const { dataBytes, quotaBytes, warningBytes } = quota;
+  const usage = `${formatBytes(dataBytes)} of ${formatBytes(quotaBytes)} used (${Math.floor((100 * dataBytes) / quotaBytes)}%)`;
+  const advice = dataBytes < warningBytes ? '' : '; warning: delete keys, or raise store.quotaBytes';
+  return [`${id}: store quota: ${usage}${advice}`];
 }
 
 function roleOf({ reachable, role, state }: NodeReport): string | undefined {

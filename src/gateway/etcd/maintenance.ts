@@ -51,9 +51,9 @@ function statusOf(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
     version: etcdVersion,
     storageVersion,
     dbSize: status.dbBytes,
-    dbSizeInUse: status.dbBytes,
-    // The store has no quota but its disk.
-    dbSizeQuota: status.dbBytes + (health?.diskFreeBytes ?? 0),
+    dbSizeInUse: health?.quota?.dataBytes ?? status.dbBytes,
+    // Without a store quota, the disk is the limit.
+    dbSizeQuota: health?.quota?.quotaBytes ?? status.dbBytes + (health?.diskFreeBytes ?? 0),
     leader: status.leaderId === undefined ? 0n : context.memberIdOf(status.leaderId),
     raftIndex: status.commitIndex,
     raftTerm: header.raft_term,

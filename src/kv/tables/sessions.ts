@@ -142,6 +142,11 @@ export class SessionTable implements ReplicatedTable {
     return header.sequence === 1 && this.find(header) === undefined;
   }
 
+  /** Whether the result of the command with this header is cached. */
+  hasResult(header: SessionHeader): boolean {
+    return this.find(header)?.outcomes.has(header.sequence) === true;
+  }
+
   /** Returns `undefined` if the session does not exist or has no slot. */
   slotOf(id: SessionId): SessionSlot | undefined {
     const claim = this.sessions.get(id)?.claim;

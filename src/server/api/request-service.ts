@@ -128,7 +128,22 @@ export class RequestService {
     return (
       checkCommandLevel(command, formatLevel, isNewest, software) ??
       checkPrincipalLevel(caller, formatLevel, isNewest, software) ??
-      this.replica.freeSpace.checkWrite(command)
+      this.checkSpace(command, isNewest)
+    );
+  }
+
+  /** A retry of an applied write adds no data, and its client must learn that the write took effect. */
+  private checkSpace(command: ClientCommand, isNewest: boolean): KvorumError | undefined {
+    const { freeSpace, quota, context } = this.replica;
+    const diskError = freeSpace.checkWrite(command);
+    const error = diskError ?? quota.checkWrite(command);
+    if (error === undefined) return undefined;
+    if (context.stateMachine.hasResult(command.session) && freeSpace.hasSpaceToDelete()) return undefined;
+    if (isNewest || diskError !== undefined) return error;
+    // The entries still to be applied may contain this write, or deletes.
+    return new KvorumError(
+      'UNAVAILABLE',
+      'the new leader has not confirmed the size of the store yet; retry',
     );
   }
 }

@@ -132,6 +132,21 @@ const storeSettings = {
     unit: 'bytes',
     words: 'size of the in-memory cache of keys and their values',
   },
+  quotaBytes: {
+    default: 0,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: 'bytes',
+    words:
+      'size of the live keys and values at which writes that add data are rejected; 0 turns the quota off',
+  },
+  quotaWarningPercent: {
+    default: 80,
+    min: 1,
+    max: 100,
+    unit: 'count',
+    words: 'percentage of `store.quotaBytes` from which the node warns',
+  },
 } as const satisfies Settings;
 
 const historySettings = {

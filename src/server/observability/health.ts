@@ -6,6 +6,7 @@ import type { NodeId } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { FreeSpace } from '../resources/free-space.js';
+import type { StoreQuota } from '../resources/store-quota.js';
 
 type HealthContext = Pick<ReplicaContext, 'nodeId' | 'env' | 'config' | 'raft' | 'peers' | 'view'>;
 
@@ -16,6 +17,7 @@ export function healthOf(
   context: HealthContext,
   space: Pick<FreeSpace, 'freeBytes' | 'shortage'>,
   refused: RefusedWrites,
+  quota: Pick<StoreQuota, 'usage' | 'shortage'>,
 ): NodeHealth {
   const { raft, view } = context;
   const isAvailable = availability(context);
@@ -34,9 +36,10 @@ export function healthOf(
     diskFreeBytes: Number.isFinite(space.freeBytes)
       ? Math.max(0, Math.min(Math.floor(space.freeBytes), Number.MAX_SAFE_INTEGER))
       : undefined,
-    spaceShortage: space.shortage,
+    spaceShortage: space.shortage ?? quota.shortage,
     refusedNoSpace: refused.NO_SPACE,
     refusedOverloaded: refused.OVERLOADED,
+    quota: quota.usage,
   };
 }
 

@@ -302,6 +302,22 @@ const logMessages = {
   // Space.
   diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: rejecting puts' },
   diskHasRoom: { level: 'warn', text: () => 'disk space is available again' },
+  storeQuotaWarning: {
+    level: 'warn',
+    text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
+    source: ofDisk,
+  },
+  storeQuotaExceeded: {
+    level: 'error',
+    text: () =>
+      'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
+    source: ofDisk,
+  },
+  storeQuotaCleared: {
+    level: 'info',
+    text: () => 'the store is below its quota warning level again',
+    source: ofDisk,
+  },
   stagingRoomLow: {
     level: 'warn',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',

@@ -6,6 +6,7 @@ import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.j
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { ServerNode } from '../node.js';
+import { quotaLevelOf } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from './follower-lag.js';
 import type { CertificateReloader } from './cert-reloader.js';
@@ -184,10 +185,38 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_refuses_writes: {
     type: 'gauge',
-    help: '1 while the disk is nearly full or the log is at its quota. A leader then rejects puts.',
+    help: '1 while the disk is nearly full or the store or the log is at its quota. A leader then rejects puts.',
     unit: '1',
     from: 'server/observability',
     read: ({ node }) => Number(node.health?.spaceShortage !== undefined),
+  },
+  kvorum_store_quota_bytes: {
+    type: 'gauge',
+    help: 'The store quota; 0 if there is none, or until the data is measured after a start.',
+    unit: 'bytes',
+    from: 'server/resources',
+    read: ({ node }) => node.health?.quota?.quotaBytes ?? 0,
+  },
+  kvorum_store_data_bytes: {
+    type: 'gauge',
+    help: 'Size of the live keys and values, which the store quota limits; 0 without a quota.',
+    unit: 'bytes',
+    from: 'server/resources',
+    read: ({ node }) => node.health?.quota?.dataBytes ?? 0,
+  },
+  kvorum_store_quota_warning: {
+    type: 'gauge',
+    help: '1 while the data is at or above `store.quotaWarningPercent` of the store quota.',
+    unit: '1',
+    from: 'server/resources',
+    read: ({ node }) => Number(quotaLevelOf(node.health?.quota) !== 'normal'),
+  },
+  kvorum_store_quota_exceeded: {
+    type: 'gauge',
+    help: '1 while the data is at or above the store quota. A leader then rejects puts.',
+    unit: '1',
+    from: 'server/resources',
+    read: ({ node }) => Number(quotaLevelOf(node.health?.quota) === 'exceeded'),
   },
   kvorum_writes_refused_total: {
     type: 'counter',

@@ -20,6 +20,7 @@ import { RepairGate, repairRequestIds } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaDependencies } from './context.js';
 import { FreeSpace } from '../resources/free-space.js';
+import { StoreQuota } from '../resources/store-quota.js';
 import { checkPayloads } from './entry-checks.js';
 import { levelOfState } from './format-level.js';
 import { HashComparison, type HashDifference } from './hash-comparison.js';
@@ -66,6 +67,7 @@ export class Replica implements LoopSink {
   private readonly hashes: HashComparison;
   private readonly repairGate: RepairGate | undefined;
   private readonly freeSpace: FreeSpace;
+  private readonly quota: StoreQuota;
   private readonly rollbackDetector = new RollbackDetector();
   private transferWait: LeaderTransferWait | undefined;
   /** False once the state is known to be wrong. */
@@ -99,6 +101,7 @@ export class Replica implements LoopSink {
     this.lease = new LeaseGuard(context);
     this.observeTimestamps(options.recovered.log.recentEntries);
     this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
+    this.quota = new StoreQuota(context);
     this.writer = new StoreWriter(context, {
       mayFreeze: () => !this.applier.isMidEntry,
       onProgress: () => {
@@ -292,13 +295,14 @@ export class Replica implements LoopSink {
   // ---- wiring
 
   private createHandle(firstReadId: number): ReplicaHandle {
-    const { context, clusterClock, readBarrier, writer, freeSpace } = this;
+    const { context, clusterClock, readBarrier, writer, freeSpace, quota } = this;
     return {
       context,
       clusterClock,
       readBarrier,
       writer,
       freeSpace,
+      quota,
       firstReadId,
       isLogBusy: () => this.loop.isLogBusy,
       holdsLease: () => this.lease.isHeld(),
@@ -442,6 +446,7 @@ export class Replica implements LoopSink {
     this.lease.check();
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.claimTransferAttempt()) this.transferOnLowDisk();
+    this.quota.check();
     this.expiry.check();
     this.writer.checkPins(this.freeSpace.isDiskLow);
     this.writer.remove();
@@ -483,6 +488,7 @@ export class Replica implements LoopSink {
     this.readBarrier.halt();
     this.services.halt();
     this.expiry.halt();
+    this.quota.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);
   }

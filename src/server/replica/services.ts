@@ -8,6 +8,7 @@ import type { CommandResult } from '../../kv/commands.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { FreeSpace } from '../resources/free-space.js';
+import type { StoreQuota } from '../resources/store-quota.js';
 import type { OwnEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
@@ -20,7 +21,8 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'stamp'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
-  readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'freeBytes' | 'shortage'>;
+  readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;
+  readonly quota: Pick<StoreQuota, 'checkWrite' | 'usage' | 'shortage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadId: number;
   /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */

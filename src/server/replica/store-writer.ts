@@ -27,7 +27,7 @@ export const removalPriorityMs: Millis = 3_000;
 
 export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' | 'store' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
-  readonly config: Pick<NodeConfig, 'store'>;
+  readonly config: { readonly store: Omit<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
 }
 
 /** What the writer needs of its replica. */

@@ -105,7 +105,8 @@ export class FreeSpace {
     this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });
   }
 
-  private hasSpaceToDelete(): boolean {
+  /** Whether the log can still take writes that add no data to the store. */
+  hasSpaceToDelete(): boolean {
     const { quotaBytes, segmentBytes } = this.config;
     if (this.disk.freeBytes < fullSegments * segmentBytes) return false;
     return this.wal.logBytes < quotaBytes * (1 + quotaSlackFraction);

@@ -3,7 +3,7 @@
 import { hexAt, listAt, uintAt } from '../checks.js';
 import { memberRole } from '../commands/members.js';
 import { arrayOf, ascii, boolean, clusterIdOrEmpty, count, hex, listOf, message } from '../fields.js';
-import { nodeId, optional, row, enumOf } from '../fields.js';
+import { nested, nodeId, optional, row, enumOf } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
@@ -76,6 +76,18 @@ export const nodeStatus = row('', statusFields);
 /** Clients that support this format level can decode the health fields at the end of a status response. */
 export const healthLevel = 7;
 
+const quotaFields = {
+  /** The size of the live keys and values. */
+  dataBytes: count,
+  /** From this size on, a leader rejects writes that add data. */
+  quotaBytes: count,
+  /** From this size on, the node warns. */
+  warningBytes: count,
+};
+
+/** How much of the store quota is used. */
+export type QuotaUsage = ValuesOf<typeof quotaFields>;
+
 const healthFields = {
   /**
    * The members of the current configuration. `isAvailable`: the member could acknowledge a write and vote
@@ -100,6 +112,8 @@ const healthFields = {
   /** Writes rejected with `NO_SPACE` and with `OVERLOADED` since the node started or installed a snapshot. */
   refusedNoSpace: count,
   refusedOverloaded: count,
+  /** `undefined` if the node has no store quota, or has not measured its data yet. */
+  quota: optional(nested(row('quota', quotaFields))),
 };
 
 /** One node's view of the members, and of its capacity for writes. */

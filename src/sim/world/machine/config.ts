@@ -35,6 +35,7 @@ export function nodeConfigOf(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntr
       chunkBytes: knobs.snapshotChunkBytes ?? snapshot.chunkBytes,
     },
     store: {
+      ...defaultNodeConfig.store,
       groupBytesMax: knobs.groupBytesMax,
       groupIntervalMs: knobs.groupIntervalMs,
       // A small flush size also gives a small key cache, so that cache misses are tested.
