@@ -155,8 +155,8 @@ function checkCaps(source: Source): string[] {
 
 function checkBans(source: Source): string[] {
   const violations: string[] = [];
-  const complain = (node: ts.Node, words: string): void =>
-    void violations.push(`${locationOf(source, node)}: ${words}`);
+  const complain = (node: ts.Node, message: string): void =>
+    void violations.push(`${locationOf(source, node)}: ${message}`);
   const pure = pureDirectories.includes(directoryOf(source.path) ?? '');
   visit(source.tree, (node) => {
     if (ts.isEnumDeclaration(node)) complain(node, 'enum: use a union of strings');
@@ -178,7 +178,7 @@ function checkBans(source: Source): string[] {
   return violations;
 }
 
-function checkPurity(node: ts.Node, complain: (node: ts.Node, words: string) => void): void {
+function checkPurity(node: ts.Node, complain: (node: ts.Node, message: string) => void): void {
   if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AsyncKeyword)
     complain(node, 'promises in pure code');
   if (ts.isPropertyAccessExpression(node) && node.getText() === 'Math.random')
@@ -201,8 +201,8 @@ function isFocusedTest(node: ts.Node): boolean {
 
 /** Files that may use timers other than those of `test/waiting.ts`, with the reason. */
 const timersAllowed: Readonly<Record<string, string>> = {
-  'test/e2e/kill-each.js': 'a program of its own, with a patience that it is given',
-  'test/mutants/hunt.ts': 'a program of its own, which ends a run that hangs',
+  'test/e2e/kill-each.js': 'a standalone program that takes its timeout as an option',
+  'test/mutants/runner.ts': 'a program of its own, which ends a run that hangs',
   'test/mutants/run.ts': 'a program of its own, which shows how far it is',
   'test/storage/node-disk.test.ts': 'the timers of the real platform',
   'test/storage/ordered-store.test.ts': 'a store that takes long to close',
@@ -215,9 +215,9 @@ const timersAllowed: Readonly<Record<string, string>> = {
 function checkWaiting({ path, tree }: Source): string[] {
   if (!path.startsWith('test/') || path === 'test/waiting.ts') return [];
   const violations: string[] = [];
-  const complain = (node: ts.Node, words: string): void => {
+  const complain = (node: ts.Node, message: string): void => {
     const { line } = tree.getLineAndCharacterOfPosition(node.getStart());
-    violations.push(`${path}:${line + 1}: ${words}`);
+    violations.push(`${path}:${line + 1}: ${message}`);
   };
   visit(tree, (node) => {
     if (ts.isImportDeclaration(node) && /setTimeout.*timers\/promises/s.test(node.getText())) {
@@ -234,7 +234,8 @@ function checkWaiting({ path, tree }: Source): string[] {
     if (/^set(Timeout|Interval)$/.test(called) && timersAllowed[path] === undefined) {
       complain(node, 'a timer: use test/waiting.ts');
     }
-    if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called)) complain(node, 'another patience: use until');
+    if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called))
+      complain(node, 'a wait with its own timeout: use until');
     if (/^(test|it)\b/.test(called) && (isLimit(limit) || /Ms$/.test(limit?.getText() ?? ''))) {
       complain(node, 'a limit of its own');
     }
@@ -358,10 +359,10 @@ describe('the rules detect violations', () => {
     ['test/a.ts', "it.each([1])('a', () => undefined, 60_000);", 'a limit of its own'],
     ['test/a.ts', "it('a', () => undefined, timeoutMs);", 'a limit of its own'],
     ['test/a.ts', 'export const config = { testTimeout: 60_000 };', 'a limit of its own'],
-    ['test/a.ts', 'await vi.waitFor(() => undefined);', 'another patience'],
+    ['test/a.ts', 'await vi.waitFor(() => undefined);', 'a wait with its own timeout'],
     ['test/a.ts', 'expect(performance.now() - before).toBeLessThan(1_000);', 'an upper bound of time'],
-  ])('%$ in %s', (path, code, words) => {
-    expect(about(path, code).join('\n')).toContain(words);
+  ])('%$ in %s', (path, code, message) => {
+    expect(about(path, code).join('\n')).toContain(message);
   });
 
   test.each([

@@ -49,7 +49,7 @@ export const slowFiles: readonly string[] = [
   'test/kit/task/saga.test.ts',
   'test/kit/task/workloads.test.ts',
   'test/gateway/etcd/auth.test.ts',
-  'test/mutants/hunt.test.ts',
+  'test/mutants/runner.test.ts',
   'test/server/anonymous-leases.test.ts',
   'test/server/corruption.test.ts',
   'test/server/heavy-reads.test.ts',

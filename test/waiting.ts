@@ -43,8 +43,8 @@ export async function until<T>(
     if (performance.now() > giveUpAt) break;
     await aWhile(lookMs);
   }
-  const words = inspect(seen === undefined ? last : await seen());
-  throw new Error(`waited ${waitTimeoutMs / 1_000} s in vain for ${what}; seen last: ${words}`, {
+  const message = inspect(seen === undefined ? last : await seen());
+  throw new Error(`waited ${waitTimeoutMs / 1_000} s in vain for ${what}; seen last: ${message}`, {
     cause: last,
   });
 }

@@ -228,14 +228,16 @@ function untrustedError(
   caSource: string,
 ): KvorumError {
   const top = path.at(-1) ?? leaf;
-  const namesakes = [...cas, ...presented].filter((one) => one.subject === top.issuer && !path.includes(one));
-  const signer = namesakes.find((one) => top.verify(one.publicKey));
+  const sameSubject = [...cas, ...presented].filter(
+    (one) => one.subject === top.issuer && !path.includes(one),
+  );
+  const signer = sameSubject.find((one) => top.verify(one.publicKey));
   let cause = `: add that CA to ${caSource} or, if it is an intermediate, to ${source}`;
   if (signer !== undefined && !isCaCertificate(signer)) {
     cause = ', which may not sign others: a CA needs basicConstraints CA:TRUE and the key usage keyCertSign';
   } else if (signer !== undefined) {
     cause = ', and its authority key identifier names another certificate of that CA: reissue it';
-  } else if (namesakes.length > 0) {
+  } else if (sameSubject.length > 0) {
     // `kvorum cert init` and `kvorum cert rotate` give every CA of a cluster the same name.
     cause = ', a different CA with the same name: compare them with kvorum cert show';
   } else if (isSelfIssued(top)) {

@@ -46,11 +46,11 @@ const gapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
 /** A warning that the leader reported within this time before losing leadership may be the cause. */
 const beforeNs = 5e9;
 
-type Observations = Pick<ChaosEvidence, 'troubles'> & { readonly obstacles: Obstacles };
+type Observations = Pick<ChaosEvidence, 'warnings'> & { readonly obstacles: Obstacles };
 
 export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
-  const { leaderships, troubles, loss, loadFromNs, loadToNs } = evidence;
-  const observations = { troubles, obstacles: new Obstacles(evidence) };
+  const { leaderships, warnings, loss, loadFromNs, loadToNs } = evidence;
+  const observations = { warnings, obstacles: new Obstacles(evidence) };
   // A restored cluster resumes from the backup's term, so its terms are ordered separately.
   const incarnationOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
   const byTerm = [...leaderships].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
@@ -113,7 +113,7 @@ function reasonOfGap(
   fromNs: number,
   toNs: number,
   changes: readonly LeaderChange[],
-  { troubles, obstacles }: Observations,
+  { warnings, obstacles }: Observations,
 ): string {
   const window = obstacles.within(fromNs, toNs);
   const boundaries = window.boundaries(fromNs, toNs);
@@ -135,7 +135,7 @@ function reasonOfGap(
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
   // A gap no longer than a normal election needs no further explanation.
   if (toNs - fromNs - blockedNs > aftermathNs) {
-    const description = longestWarning(troubles, fromNs, toNs);
+    const description = longestWarning(warnings, fromNs, toNs);
     if (description !== undefined) reasons.push(description);
   }
   return reasons.length === 0 ? 'no node reported a reason' : reasons.join('; ');
@@ -146,9 +146,9 @@ function describeNode(
   node: string,
   fromNs: number,
   toNs: number,
-  { troubles, obstacles }: Observations,
+  { warnings, obstacles }: Observations,
 ): string {
-  const own = troubles.filter((trouble) => trouble.node === node);
+  const own = warnings.filter((trouble) => trouble.node === node);
   const description = longestWarning(own, fromNs, toNs);
   if (description !== undefined) return description;
   const silentMs = obstacles.silence(node, fromNs, toNs).freeNs / 1e6;
@@ -158,12 +158,12 @@ function describeNode(
 
 /** The warning that was active longest in that period, with the node that reported it. */
 function longestWarning(
-  troubles: ChaosEvidence['troubles'],
+  warnings: ChaosEvidence['warnings'],
   fromNs: number,
   toNs: number,
 ): string | undefined {
   let found: { readonly words: string; readonly ns: number } | undefined;
-  for (const trouble of troubles) {
+  for (const trouble of warnings) {
     const ns = Math.min(trouble.toNs, toNs) - Math.max(trouble.fromNs, fromNs);
     if (ns < 0 || ns <= (found?.ns ?? -1)) continue;
     found = { words: `${trouble.node} reported: ${trouble.words}`, ns };

@@ -60,7 +60,7 @@ const problemsMax = 20;
 export class Observer {
   readonly phases: NodePhase[] = [];
   readonly leaderships: Leadership[] = [];
-  readonly troubles: NodeWarning[] = [];
+  readonly warnings: NodeWarning[] = [];
   /** Messages for the first violations found. */
   readonly problems: string[] = [];
   private readonly nodes: readonly ObservedNode[];
@@ -220,9 +220,9 @@ export class Observer {
     if (latest !== undefined) latest.toNs = nowNs;
     if (latest?.words === description) return;
     this.latestWarnings.delete(node);
-    if (description === '' || this.troubles.length >= warningsMax) return;
+    if (description === '' || this.warnings.length >= warningsMax) return;
     const warning = { node, words: description, fromNs: nowNs, toNs: nowNs };
-    this.troubles.push(warning);
+    this.warnings.push(warning);
     this.latestWarnings.set(node, warning);
   }
 

@@ -97,7 +97,7 @@ export interface ChaosEvidence {
   readonly phases: readonly NodePhase[];
   /** The periods in which each node led, in the order in which they were noticed. */
   readonly leaderships: readonly Leadership[];
-  readonly troubles: readonly NodeWarning[];
+  readonly warnings: readonly NodeWarning[];
   /** The violations that the observer found. */
   readonly problems: readonly string[];
   readonly exits: readonly UnexpectedExit[];
@@ -124,7 +124,7 @@ const convergeTimeoutMs = 90_000;
 const expiryTimeoutMs = 90_000;
 /** Covers the longest operation timeout plus closing the client. */
 const loadStopTimeoutMs = 12_000;
-const keyLifeMs = 12_000;
+const keyTtlMs = 12_000;
 /** The approximate total request rate against a cluster that responds immediately. */
 export const operationsPerSecond = 400;
 export const finalClient = 'final';
@@ -276,7 +276,7 @@ export class ChaosRun {
       ...(this.mirrored === undefined ? {} : { mirrored: this.mirrored }),
       phases: seen.flatMap(({ phases }) => phases),
       leaderships: seen.flatMap(({ leaderships }) => leaderships),
-      troubles: seen.flatMap(({ troubles }) => troubles),
+      warnings: seen.flatMap(({ warnings }) => warnings),
       problems: seen.flatMap(({ problems }) => problems),
       exits,
       noticed,
@@ -334,7 +334,8 @@ export class ChaosRun {
   private async startLoads(): Promise<void> {
     const { plan, loadIds, clients, keys, keyPrefix, nodes, links, tls, launchLoad } = this.options;
     const seeds = new Prng(plan.seed ^ 0x10ad);
-    const isPatient = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
+    const hasLongTimeouts =
+      plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
       loadIds.map((id, index) => {
         const share = Math.floor(clients / loadIds.length) + (index < clients % loadIds.length ? 1 : 0);
@@ -342,12 +343,12 @@ export class ChaosRun {
           id,
           keys,
           keyPrefix,
-          keyLifeMs,
+          keyTtlMs,
           clients: share,
           endpoints: nodes.map((node) => links.addressSeenBy(id, node.id)),
           tls,
-          isPatient,
-          http: isPatient ? undefined : this.httpMode(),
+          hasLongTimeouts,
+          http: hasLongTimeouts ? undefined : this.httpMode(),
           seed: seeds.uint32(),
           clockBase: this.clock.baseText,
           pauseMs: (clients / operationsPerSecond) * 1_000,

@@ -118,10 +118,10 @@ export function conflictError(operation: ClientOperation, response: WriteRespons
  * Returns the response or throws its error. Call it right after the `await`, so that the stack leads to the
  * caller.
  */
-export function responseOrThrow<Answer extends EngineResult>(
-  response: Answer | KvorumError,
+export function responseOrThrow<Result extends EngineResult>(
+  response: Result | KvorumError,
   request: EngineRequest,
-): Answer {
+): Result {
   if (response instanceof KvorumError) throw callError(response, request);
   return response;
 }

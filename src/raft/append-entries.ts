@@ -24,7 +24,7 @@ export function followLeader(state: RaftState, leaderId: NodeId): Follower {
       role.leaderId === leaderId,
       () => `${leaderId} and ${role.leaderId} are both leaders of term ${state.currentTerm}`,
     );
-    role.leaderHeardMs = state.now;
+    role.leaderContactMs = state.now;
     role.isLeaderLinkDown = false;
     role.electionDeadlineMs = newElectionDeadlineMs(state);
     return role;

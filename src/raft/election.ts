@@ -318,7 +318,7 @@ function isLeaderAlive(state: RaftState): boolean {
   if (isPromised(state)) return true;
   if (role.name === 'leader') return true;
   if (role.name !== 'follower' || role.leaderId === undefined || role.isLeaderLinkDown) return false;
-  return state.now - role.leaderHeardMs < state.config.electionTimeoutMsMin;
+  return state.now - role.leaderContactMs < state.config.electionTimeoutMsMin;
 }
 
 /**

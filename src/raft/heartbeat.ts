@@ -154,10 +154,10 @@ function mustStepDown(state: RaftState, leader: Leader): boolean {
  * Whether a quorum of voters, this one included, was heard from within the shortest election timeout (§6.2).
  */
 function hasQuorum(state: RaftState, leader: Leader): boolean {
-  const heardMs = quorumValue(state.configuration, (node) =>
-    node === state.nodeId ? state.now : (leader.progress.get(node)?.heardMs ?? -Infinity),
+  const lastContactMs = quorumValue(state.configuration, (node) =>
+    node === state.nodeId ? state.now : (leader.progress.get(node)?.lastContactMs ?? -Infinity),
   );
-  return state.now - heardMs <= state.config.electionTimeoutMsMin;
+  return state.now - lastContactMs <= state.config.electionTimeoutMsMin;
 }
 
 /**

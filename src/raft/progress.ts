@@ -32,7 +32,7 @@ export interface LogBounds {
 export class Progress {
   readonly peer: NodeId;
   /** When the peer's last message in this term arrived. Initially the time when tracking began. */
-  heardMs: number;
+  lastContactMs: number;
   /** Whether the peer has sent any message to this leader. */
   hasResponded = false;
   /** The peer has applied at least this much, as reported since its link last opened; 0 when unknown. */
@@ -63,7 +63,7 @@ export class Progress {
     this.peer = peer;
     this.log = log;
     this.next = log.lastIndex + 1;
-    this.heardMs = nowMs;
+    this.lastContactMs = nowMs;
   }
 
   get mode(): ProgressMode {

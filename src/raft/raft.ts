@@ -79,9 +79,9 @@ export interface PeerProgress {
    * When the peer's last message in this term arrived, on the core's clock. Initially the time of the
    * election.
    */
-  readonly heardMs: number;
+  readonly lastContactMs: number;
   /** Whether the peer has sent any message in this term. */
-  readonly hasAnswered: boolean;
+  readonly hasResponded: boolean;
   /** The smoothed heartbeat round-trip time; `undefined` before the first response. */
   readonly roundTripMs?: number | undefined;
 }
@@ -126,7 +126,7 @@ export class Raft {
     const role: Role = {
       name: 'follower',
       leaderId: undefined,
-      leaderHeardMs: -Infinity,
+      leaderContactMs: -Infinity,
       isLeaderLinkDown: false,
       verifiedIndex: 0,
       electionDeadlineMs: now,
@@ -257,9 +257,9 @@ export class Raft {
   }
 
   /** When a follower last heard from its leader; -Infinity in other roles. */
-  get leaderHeardMs(): number {
+  get leaderContactMs(): number {
     const { role } = this.state;
-    return role.name === 'follower' ? role.leaderHeardMs : -Infinity;
+    return role.name === 'follower' ? role.leaderContactMs : -Infinity;
   }
 
   get currentTerm(): Term {
@@ -309,8 +309,8 @@ export class Raft {
 
   /** When the WAL write in progress started, on the core's clock; `undefined` if the disk is idle. */
   get diskBusySinceMs(): number | undefined {
-    const { busySinceMs: underWaySinceMs } = this.state.persistQueue;
-    return underWaySinceMs === Infinity ? undefined : underWaySinceMs;
+    const { busySinceMs: inFlightSinceMs } = this.state.persistQueue;
+    return inFlightSinceMs === Infinity ? undefined : inFlightSinceMs;
   }
 
   /** The slowest WAL write of the last 5 to 10 s; 0 if there was none. */
@@ -333,8 +333,8 @@ export class Raft {
     const { role, apply } = this.state;
     if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, apply.retryReadMs);
     const transferMs = role.transfer?.deadlineMs ?? Infinity;
-    const { nextHeartbeatMs, commitNoticeMs, widenRoundMs: askRestMs } = role;
-    return Math.min(nextHeartbeatMs, commitNoticeMs, askRestMs, transferMs, apply.retryReadMs);
+    const { nextHeartbeatMs, commitNoticeMs, widenRoundMs } = role;
+    return Math.min(nextHeartbeatMs, commitNoticeMs, widenRoundMs, transferMs, apply.retryReadMs);
   }
 
   /** Whether this member neither votes nor stands for election, because its log may have lost entries. */
@@ -388,8 +388,8 @@ export class Raft {
       resetCount: progress.resetCount,
       inFlightMessages: progress.inFlight.count,
       inFlightBytes: progress.inFlight.bytes,
-      heardMs: progress.heardMs,
-      hasAnswered: progress.hasResponded,
+      lastContactMs: progress.lastContactMs,
+      hasResponded: progress.hasResponded,
       roundTripMs: progress.roundTrip.smoothedMs,
     }));
   }

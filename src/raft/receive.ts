@@ -129,7 +129,7 @@ function receiveAsLeader(
 ): void {
   const progress = leader.progress.get(message.from);
   if (progress === undefined) return;
-  progress.heardMs = state.now;
+  progress.lastContactMs = state.now;
   progress.hasResponded = true;
   switch (message.kind) {
     case 'appendEntriesResult':

@@ -30,7 +30,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   const follower: Follower = {
     name: 'follower',
     leaderId,
-    leaderHeardMs: leaderId === undefined ? -Infinity : state.now,
+    leaderContactMs: leaderId === undefined ? -Infinity : state.now,
     isLeaderLinkDown: false,
     verifiedIndex: state.commitIndex,
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),

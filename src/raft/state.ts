@@ -79,7 +79,7 @@ export interface Follower {
   /** The leader of currentTerm once one was heard from. */
   readonly leaderId: NodeId | undefined;
   /** When the leader was last heard from, ms; -Infinity without a leader. */
-  leaderHeardMs: number;
+  leaderContactMs: number;
   /**
    * Whether the link to the leader broke after the leader's last message. This is a hint that affects only
    * timing.

@@ -83,10 +83,10 @@ export function notePeerApplied({ role }: RaftState, peer: NodeId, index: LogInd
 function bestTransferTarget(state: RaftState, leader: Leader): NodeId | undefined {
   const sinceMs = state.now - silentHeartbeats * state.config.heartbeatIntervalMs;
   const compare = (one: Progress, other: Progress): number =>
-    Number(one.heardMs >= sinceMs) - Number(other.heardMs >= sinceMs) ||
+    Number(one.lastContactMs >= sinceMs) - Number(other.lastContactMs >= sinceMs) ||
     one.appliedIndex - other.appliedIndex ||
     one.matchIndex - other.matchIndex ||
-    one.heardMs - other.heardMs;
+    one.lastContactMs - other.lastContactMs;
   let best: Progress | undefined;
   for (const progress of leader.progress.values()) {
     if (!isVoter(state.configuration, progress.peer) || progress.mode === 'snapshot') continue;

@@ -177,12 +177,12 @@ export class ServerNode {
 
   /** `undefined` while the store is being opened or is corrupt. Each generation has its own. */
   get stateMachine(): StateMachine | undefined {
-    return storeOf(this.lifecycle.standing)?.stateMachine;
+    return storeOf(this.lifecycle.state)?.stateMachine;
   }
 
   /** The store in use. */
   get storeName(): string {
-    return this.lifecycle.standing.current.store;
+    return this.lifecycle.state.current.store;
   }
 
   /** How many times a snapshot or a repair has replaced the store and log in this process. */
@@ -231,7 +231,7 @@ export class ServerNode {
     return this.services?.health;
   }
 
-  get memoryFigures(): MemoryStats {
+  get memoryStats(): MemoryStats {
     const { config } = this.options;
     const ofState = this.stateMachine?.memoryBytes ?? { keys: 0, groups: 0 };
     return {
@@ -257,7 +257,7 @@ export class ServerNode {
     return this.phase === 'started' && running?.isInstalling === false ? running.wal : undefined;
   }
 
-  get snapshotFigures(): SnapshotStats {
+  get snapshotStats(): SnapshotStats {
     return snapshotStatsOf(this.lifecycle.running);
   }
 
@@ -351,7 +351,7 @@ export class ServerNode {
   }
 
   private membersChanged(): void {
-    if (this.phase !== 'started' || this.lifecycle.standing.kind === 'opening') return;
+    if (this.phase !== 'started' || this.lifecycle.state.kind === 'opening') return;
     this.dialing.update();
     this.peers.sendBootstrapToEmptyPeers();
   }
@@ -398,8 +398,8 @@ export class ServerNode {
   serverHello(): ServerHello | string {
     const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
     if (hello !== undefined) return hello;
-    const isForming = this.lifecycle.standing.kind === 'forming';
-    return isForming
+    const isBootstrapping = this.lifecycle.state.kind === 'forming';
+    return isBootstrapping
       ? 'this node is waiting for the other members to bootstrap the cluster'
       : 'this node is starting and cannot serve requests yet';
   }
@@ -501,7 +501,7 @@ export class ServerNode {
       onPeerDialed: (link, peer) => this.peers.dialed(link, peer),
       onPeerUnreachable: (peer) => this.replica?.peerDown(peer),
       onPeerAccepted: (link) => {
-        if (this.lifecycle.standing.kind === 'opening')
+        if (this.lifecycle.state.kind === 'opening')
           this.env.network.close(link, 'the node is still opening its data');
         else this.peers.accepted(link);
       },

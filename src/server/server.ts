@@ -277,7 +277,7 @@ async function startInDirectory(
     stopped,
     stop: () => stopNode(node, stopped),
     status: () => node.status(),
-    snapshotBytes: () => node.snapshotFigures.bytesReceived,
+    snapshotBytes: () => node.snapshotStats.bytesReceived,
     reload: (read) => {
       listeners.certificates?.read();
       const cluster = reload({ ...options, listen }, node, read, report);
@@ -322,7 +322,7 @@ function metricsOf(
 ): Metrics {
   return new Metrics({
     node,
-    entrance: listeners,
+    listeners,
     scrubber,
     audit,
     clock: systemClock,

@@ -165,7 +165,7 @@ export class Listener {
   }
 
   /** The number of unauthenticated connections, including plain HTTP. */
-  get strangers(): number {
+  get unauthenticatedCount(): number {
     return this.admission.unauthenticatedCount;
   }
 

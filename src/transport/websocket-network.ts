@@ -225,8 +225,8 @@ export class WebSocketNetwork implements Network {
   }
 
   /** The number of unauthenticated connections, including plain HTTP. */
-  get strangers(): number {
-    return this.listener.strangers;
+  get unauthenticatedCount(): number {
+    return this.listener.unauthenticatedCount;
   }
 
   /** Drops the outbound links whose peer is no longer trusted. */

@@ -68,10 +68,10 @@ async function locks({ client }: Bench): Promise<void> {
     }
   }
   const [putMs = NaN, ...others] = times.map(medianOf);
-  const told = others.map((tookMs, at) => {
+  const reported = others.map((tookMs, at) => {
     return `${Object.keys(actions)[at + 1]} ${tookMs.toFixed(2)} ms, ${(tookMs / putMs).toFixed(2)} puts`;
   });
-  console.log(`p50 of ${times[0]?.length} each: put ${putMs.toFixed(2)} ms; ${told.join('; ')}`);
+  console.log(`p50 of ${times[0]?.length} each: put ${putMs.toFixed(2)} ms; ${reported.join('; ')}`);
 }
 
 async function line({ client, endpoints }: Bench): Promise<void> {
@@ -149,12 +149,12 @@ async function kept(bench: Bench): Promise<void> {
   keeper.disconnect();
   await aWhile(ttlMs + 2_000);
   const after = await putRate(bench);
-  const told = ([rate, cost]: readonly [number, number]): string => `${Math.round(rate)}/s at ${cost} µs`;
+  const reported = ([rate, cost]: readonly [number, number]): string => `${Math.round(rate)}/s at ${cost} µs`;
   const part = (200 * during[0]) / (before[0] + after[0]);
   console.log(
     `${leaseCount} leases of ${ttlMs / 1_000} s for ${holdSeconds} s, ${lost} lost: ` +
-      `puts ${told(before)} before, ` +
-      `${told(during)} during (${part.toFixed(0)} %), ${told(after)} after; nodes grow by ` +
+      `puts ${reported(before)} before, ` +
+      `${reported(during)} during (${part.toFixed(0)} %), ${reported(after)} after; nodes grow by ` +
       `${grown.map((bytes) => Math.round(bytes / mebibyte)).join(', ')} MiB; who keeps them takes ` +
       `${((100 * processorMicroseconds) / 1e6 / holdSeconds).toFixed(0)} % of a processor`,
   );

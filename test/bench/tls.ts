@@ -117,9 +117,9 @@ async function negotiatedParameters({ address, tls }: StormOptions): Promise<str
   });
   await once(socket, 'secureConnect');
   const { name = 'unknown' } = socket.getEphemeralKeyInfo() as EphemeralKeyInfo;
-  const words = `${socket.getCipher().name}, key exchange ${name}`;
+  const message = `${socket.getCipher().name}, key exchange ${name}`;
   socket.destroy();
-  return words;
+  return message;
 }
 
 async function storm(): Promise<void> {

@@ -196,8 +196,8 @@ describe('the identity of a certificate', () => {
     ],
   ])('is refused: %s', (reason, make) => {
     const [certificate, given] = make();
-    const words = /; certificate: .*, issued by .*, valid until .* GMT$/;
-    expect(() => verifyCertificate(certificate, given)).toThrow(words);
+    const message = /; certificate: .*, issued by .*, valid until .* GMT$/;
+    expect(() => verifyCertificate(certificate, given)).toThrow(message);
     expect(() => verifyCertificate(certificate, given)).toThrow(reason);
   });
 

@@ -89,12 +89,12 @@ describe('a leader change', () => {
   test("without an explaining fault shows the old leader's warning, or that it did not respond", () => {
     const reason = (part: Partial<ChaosEvidence>): string =>
       analyzeLeadership(changed(part)).changes[0]?.reason ?? '';
-    const words = 'the disk is slow: a sync took 900 ms';
-    const troubles = [
+    const message = 'the disk is slow: a sync took 900 ms';
+    const warnings = [
       { node: 'n1', words: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
-      { node: 'n1', words, fromNs: at(2), toNs: at(4) },
+      { node: 'n1', words: message, fromNs: at(2), toNs: at(4) },
     ];
-    expect(reason({ troubles })).toBe(`no fault was active on n1; n1 reported: ${words}`);
+    expect(reason({ warnings })).toBe(`no fault was active on n1; n1 reported: ${message}`);
     const phases = [
       phase('n1', 'leader', -1, 2.9),
       phase('n1', 'down', 2.9, 4),
@@ -136,15 +136,15 @@ describe('a period without a leader', () => {
   });
 
   test("is explained by the nodes' warnings when a quorum was possible", () => {
-    const words = 'no leader: n1 is not connected, n3 refuses, it hears from a leader';
+    const message = 'no leader: n1 is not connected, n3 refuses, it hears from a leader';
     const killed = fault({ kind: 'kill', nodes: ['n1'], fromNs: at(1), toNs: at(1.5) });
-    const troubles = [
+    const warnings = [
       { node: 'n3', words: 'the disk is slow', fromNs: at(1), toNs: at(1.2) },
-      { node: 'n2', words, fromNs: at(1.2), toNs: at(6) },
+      { node: 'n2', words: message, fromNs: at(1.2), toNs: at(6) },
     ];
-    const part = { leaderships: lateLeader, faults: [killed], troubles };
+    const part = { leaderships: lateLeader, faults: [killed], warnings };
     expect(analyzeLeadership(changed(part)).gaps.map(({ reason }) => reason)).toEqual([
-      `the leader was lost: fault 1 (kill: n1); n2 reported: ${words}`,
+      `the leader was lost: fault 1 (kill: n1); n2 reported: ${message}`,
     ]);
   });
 });
@@ -173,8 +173,8 @@ describe('coverage', () => {
   test('names nodes that no fault hit, and nodes that were unresponsive without a fault', () => {
     const phases = [phase('n1', 'leader', -1, 9), phase('n2', 'follower', -1, 9), phase('n3', 'down', 2, 5)];
     const faults = [fault({ kind: 'kill', nodes: ['n2'] })];
-    const words = coverageOf(evidence({ phases, faults })).nodes.map((node) => node.words);
-    expect(words).toEqual([
+    const message = coverageOf(evidence({ phases, faults })).nodes.map((node) => node.words);
+    expect(message).toEqual([
       'none of 1 fault hit this node (targets are chosen at random)',
       '',
       expect.stringMatching(/^none of 1 fault.*; it did not respond for 3\.0 s with no fault on it/),

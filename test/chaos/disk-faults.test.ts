@@ -28,10 +28,10 @@ import {
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { aWhile } from '../waiting.js';
 
-const folders: string[] = [];
+const directories: string[] = [];
 
 afterEach(() => {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
 interface World {
@@ -41,10 +41,10 @@ interface World {
 }
 
 function makeWorld(): World {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-notes-'));
-  folders.push(folder);
-  const dataDirectory = join(folder, 'n1');
-  const chaosFolder = join(folder, 'n1-notes');
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-notes-'));
+  directories.push(directory);
+  const dataDirectory = join(directory, 'n1');
+  const chaosFolder = join(directory, 'n1-notes');
   mkdirSync(join(dataDirectory, 'wal'), { recursive: true });
   return { dataDirectory, chaosFolder, disk: withSyncNotes(new NodeDisk(dataDirectory), chaosFolder) };
 }
@@ -202,11 +202,11 @@ describe('disk faults', () => {
     fc.assert(
       fc.property(seeds, fc.nat(60_000), fc.nat(60_000), (seed, synced, unsynced) => {
         const { world, path, before } = prepare(4_097 + synced, 4_097 + synced + unsynced);
-        const words = tearTail(world, new Prng(seed));
+        const message = tearTail(world, new Prng(seed));
         const after = readFileSync(path);
         expect(after.length).toBe(before.length);
         expect(after.subarray(0, 4_097 + synced).equals(before.subarray(0, 4_097 + synced))).toBe(true);
-        if (words !== undefined && !after.equals(before)) torn += 1;
+        if (message !== undefined && !after.equals(before)) torn += 1;
       }),
       { numRuns: 60 },
     );
@@ -259,9 +259,9 @@ describe('disk faults', () => {
 
   test('rot can hit the history tables of a store', () => {
     const world = makeWorld();
-    const folder = join(world.dataDirectory, 'db', 'history');
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, '000007.ldb'), ones(1_000));
+    const directory = join(world.dataDirectory, 'db', 'history');
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, '000007.ldb'), ones(1_000));
     expect(corruptTable(world, new Prng(1))).toContain('db/history/000007.ldb');
   });
 });

@@ -152,7 +152,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
       { term: 2, node: 'n1', fromNs: at(-1), toNs: at(1) },
       { term: 3, node: 'n2', fromNs: at(1.5), toNs: at(9) },
     ],
-    troubles: [],
+    warnings: [],
     problems: [],
     exits: [],
     noticed: [],

@@ -51,8 +51,8 @@ describe('the lease check', () => {
       { deletion: { revision: 9, before: 1, after: 0 } },
       'did not lose its keys atomically: it had 1 before revision 9 and 0 at that revision',
     ],
-  ])('reports %j', (wrong, words) => {
-    expect(checkLeaseRecords([{ ...revoked, ...wrong }], []).problems).toEqual([`lease a/1 ${words}`]);
+  ])('reports %j', (wrong, message) => {
+    expect(checkLeaseRecords([{ ...revoked, ...wrong }], []).problems).toEqual([`lease a/1 ${message}`]);
   });
 
   it('reports a key that outlives its lease', () => {

@@ -59,8 +59,8 @@ describe('the order check', () => {
     ['present although never placed', [], shelves('x'), 'order x exists but was never placed'],
     ['half done', [], { ...shelves(), left: [20, 20, 20, 19] }, 'the total is 79, expected 80'],
     ['sold twice', [], { ...shelves(), left: [20, 20, 41, -1] }, 'an item was oversold'],
-  ])('reports an order that is %s', (_name, records, final, words) => {
-    expect(checkOrders(records, final).join()).toContain(words);
+  ])('reports an order that is %s', (_name, records, final, message) => {
+    expect(checkOrders(records, final).join()).toContain(message);
   });
 
   test('reports a read during the run whose totals do not add up', () => {

@@ -31,10 +31,10 @@ const { plan } = evidence();
 describe('the output directory of a run', () => {
   test('contains the evidence and the verdict', async () => {
     const onIncomplete = vi.fn();
-    const folder = new ChaosOutput(join(root, 'out'), plan, onIncomplete);
-    folder.addOperations(validOperations());
+    const directory = new ChaosOutput(join(root, 'out'), plan, onIncomplete);
+    directory.addOperations(validOperations());
     const verdict = evaluateRun(evidence());
-    const file = await folder.finish(evidence(), verdict);
+    const file = await directory.finish(evidence(), verdict);
     expect(JSON.parse(readFileSync(join(root, 'out', 'verdict.json'), 'utf8'))).toEqual(
       JSON.parse(JSON.stringify(file)),
     );
@@ -62,16 +62,16 @@ describe('the output directory of a run', () => {
       operation('c1', { op: 'get', k: 'k' }, i, 1, { st: 'ok', v: null, ver: 0 }),
     );
     const seen = evidence({ operations: many });
-    const folder = new ChaosOutput(join(root, 'out'), plan, () => undefined);
-    const lines = folder.summary(seen, evaluateRun(seen)).join('\n');
+    const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
+    const lines = directory.summary(seen, evaluateRun(seen)).join('\n');
     expect(lines).toContain('3,282 operations through');
     expect(lines).toContain('acknowledged: 3,282 get; 0 conflicts, 0 of unknown outcome');
   });
 
   test('reports coverage and names each leader change that no fault explains', () => {
-    const folder = new ChaosOutput(join(root, 'out'), plan, () => undefined);
+    const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
     const linesOf = (seen: ReturnType<typeof evidence>): string =>
-      folder.summary(seen, evaluateRun(seen)).join('\n');
+      directory.summary(seen, evaluateRun(seen)).join('\n');
     const lines = linesOf(busyEvidence());
     expect(lines).toMatch(
       /^Every guarantee held: .*\nCoverage is sufficient: 44 writes and 42 reads acknowledged, 1 leader/,
@@ -79,7 +79,7 @@ describe('the output directory of a run', () => {
     expect(lines).toContain('leader changes: 1, not explained by a fault: 0\n');
     const trouble = { node: 'n1', words: 'a slow\u001b[2J disk', fromNs: loadFromNs, toNs: loadFromNs + 5e8 };
     const reason = 'no fault was active on n1; n1 reported: a slow\\x1b[2J disk';
-    const alone = linesOf(busyEvidence({ faults: [], troubles: [trouble] }));
+    const alone = linesOf(busyEvidence({ faults: [], warnings: [trouble] }));
     expect(alone).toContain('leader changes: 1, not explained by a fault: 1\n');
     expect(alone).toContain(`from n1 to n2: ${reason}`);
   });
@@ -89,19 +89,21 @@ describe.runIf(existsSync('/dev/full'))('on a full disk', () => {
   test('the run is notified once and still gets its verdict', async () => {
     const path = join(root, 'out');
     const onIncomplete = vi.fn();
-    const folder = new ChaosOutput(path, plan, onIncomplete);
+    const directory = new ChaosOutput(path, plan, onIncomplete);
     // This runs before the streams open their files.
     for (const name of ['history.jsonl', 'faults.jsonl', 'report.html', 'verdict.json'])
       symlinkSync('/dev/full', join(path, name));
-    folder.addOperations(validOperations());
+    directory.addOperations(validOperations());
     await until(() => onIncomplete.mock.calls.length > 0, 'the first word about it');
-    expect(folder.incomplete).toMatch(/^ENOSPC/);
-    folder.addOperations(validOperations());
+    expect(directory.incomplete).toMatch(/^ENOSPC/);
+    directory.addOperations(validOperations());
     const cutShort = evidence({ interrupted: true });
     const verdict = evaluateRun(cutShort);
-    const file = await folder.finish(cutShort, verdict);
-    expect(file).toMatchObject({ verdict: 'interrupted', incomplete: folder.incomplete });
-    expect(folder.summary(cutShort, verdict).join('\n')).toMatch(/the files in .* are not complete: ENOSPC/);
+    const file = await directory.finish(cutShort, verdict);
+    expect(file).toMatchObject({ verdict: 'interrupted', incomplete: directory.incomplete });
+    expect(directory.summary(cutShort, verdict).join('\n')).toMatch(
+      /the files in .* are not complete: ENOSPC/,
+    );
     expect(onIncomplete).toHaveBeenCalledTimes(1);
     expect(exitCodeFor(verdict, false, false)).toBe(exitCodes.failure);
     const violated = evaluateRun(evidence({ operations: staleOperations() }));

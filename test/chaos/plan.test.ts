@@ -78,12 +78,12 @@ describe('a network fault', () => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
         const victim = nodes[pick % size] ?? 'n1';
         const dice = new Prng(seed);
-        const { rule, words } = networkFault(kind, { nodes, clients, victims: [victim], dice });
+        const { rule, words: message } = networkFault(kind, { nodes, clients, victims: [victim], dice });
         const cut = (from: string, to: string): boolean => rule.flow?.(from, to)?.mode === 'hold';
         const pairs = nodes.flatMap((from) =>
           nodes.filter((to) => to !== from).map((to) => [from, to] as const),
         );
-        expect(words.length).toBeGreaterThan(5);
+        expect(message.length).toBeGreaterThan(5);
         for (const [from, to] of pairs) {
           const touched = from === victim || to === victim;
           if (kind === 'isolate' || kind === 'flapping') expect(cut(from, to)).toBe(touched);

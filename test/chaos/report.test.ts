@@ -150,17 +150,17 @@ describe('a timeline with too many operations', () => {
   test('samples successful operations first', () => {
     const few = shownOf({ ok: 1_000, fail: 200, unknown: 300 });
     expect([few.words, few.shown]).toEqual(['', [1_000, 200, 300]]);
-    const { words, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
-    expect(words).toBe(' It shows one in 2 successful operations; history.jsonl has them all.');
+    const { words: message, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
+    expect(message).toBe(' It shows one in 2 successful operations; history.jsonl has them all.');
     expect(shown.slice(1)).toEqual([20_000, 80_000]);
     expect(shown[0]).toBeLessThanOrEqual(150_003);
     expect(proven).toHaveLength(3);
   });
 
   test('then samples failed and unknown operations evenly, to bound the page size', () => {
-    const { words, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
+    const { words: message, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
     const others = 'one in 2 operations that failed or have an unknown outcome';
-    expect(words).toBe(` It shows ${others}; history.jsonl has them all.`);
+    expect(message).toBe(` It shows ${others}; history.jsonl has them all.`);
     expect(shown[0]).toBe(90);
     expect(lane.length).toBeLessThanOrEqual(250_003);
     expect(lane.length).toBeGreaterThan(170_000);

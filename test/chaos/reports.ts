@@ -24,7 +24,7 @@ export function runWithText(text: string): Partial<ChaosEvidence> {
     phases: phases.map((phase) => ({ ...phase, node: node(phase.node), condition: text })),
     leaderships: leaderships.map((led) => ({ ...led, node: node(led.node) })),
     faults: faults.map((one) => ({ ...one, nodes: one.nodes.map(node), pairs: [], words: text })),
-    troubles: [{ node: node('n1'), words: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
+    warnings: [{ node: node('n1'), words: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
     problems: [text],
     exits: [{ nodeId: node('n1'), how: text, lastLine: text }],
     convergence: { kind: 'not', reason: text },

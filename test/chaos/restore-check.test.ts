@@ -46,9 +46,9 @@ function restored(second: readonly HistoryOperation[], part: object = {}): reado
 
 describe('the restore check', () => {
   test('accepts a cluster that continues from the backup', () => {
-    const [result, words] = restored(secondLife);
-    expect(result, words).toBe('holds');
-    expect(words).toMatch(/each of 2 acknowledged writes up to its revision exists once, 2 later ones/);
+    const [result, message] = restored(secondLife);
+    expect(result, message).toBe('holds');
+    expect(message).toMatch(/each of 2 acknowledged writes up to its revision exists once, 2 later ones/);
   });
 
   test('reports a missing write that was in the backup', () => {

@@ -55,20 +55,20 @@ describe('a verdict', () => {
   });
 
   test('counts use the right plural and digit grouping', () => {
-    const words = (part: Partial<ChaosEvidence>, name: string): string | undefined =>
+    const message = (part: Partial<ChaosEvidence>, name: string): string | undefined =>
       verdictOf(part).checks.find((check) => check.name === name)?.words;
     const one = evidence().leaderships.slice(0, 1);
     expect(one).toHaveLength(1);
-    expect(words({ leaderships: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
-    expect(words({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(
+    expect(message({ leaderships: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
+    expect(message({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(
       /; one leader in each of 2 terms$/,
     );
-    expect(words({ finalRevision: 12_345 }, 'exactly once')).toMatch(
+    expect(message({ finalRevision: 12_345 }, 'exactly once')).toMatch(
       /the final revision implies 12,345 writes/,
     );
-    expect(words({ leaderships: [] }, 'replicas agree')).toBe('no leader was seen');
-    expect(words({ unreadKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
-    const stale = words({ operations: staleOperations() }, 'revisions');
+    expect(message({ leaderships: [] }, 'replicas agree')).toBe('no leader was seen');
+    expect(message({ unreadKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
+    const stale = message({ operations: staleOperations() }, 'revisions');
     expect(stale).toMatch(
       /stale read: this operation had returned a newer version before the read started: c1\.1: put/,
     );
@@ -163,8 +163,8 @@ describe('a verdict', () => {
     expect(failed('INTERNAL', false)).toBe('violated');
     expect(failed('DISK', true)).toBe('holds');
     // Log text is only for display and does not affect the verdict.
-    const words = { ...exit, lastLine: 'cannot create x: ENOSPC' };
-    expect(named(verdictOf({ exits: [words] }), 'violated')).toEqual(['nodes stay up']);
+    const message = { ...exit, lastLine: 'cannot create x: ENOSPC' };
+    expect(named(verdictOf({ exits: [message] }), 'violated')).toEqual(['nodes stay up']);
     expect(failed('CORRUPT', false)).toBe('violated');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n1'] })])).toBe('holds');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n2'] })])).toBe('violated');

@@ -9,9 +9,9 @@ async function linesOf(lookAt: (ms: number) => CatchUpSample | undefined): Promi
   const lines: string[] = [];
   let nowMs = 0;
   await showCatchUp({
-    look: () => Promise.resolve(nowMs < 60_000 ? lookAt(nowMs) : expect.fail('it comes to an end')),
+    sample: () => Promise.resolve(nowMs < 60_000 ? lookAt(nowMs) : expect.fail('it comes to an end')),
     wait: (ms) => Promise.resolve(void (nowMs += ms)),
-    say: (line) => lines.push(line),
+    report: (line) => lines.push(line),
   });
   return lines;
 }

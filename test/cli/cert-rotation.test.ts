@@ -285,9 +285,9 @@ describe('a file', () => {
     power.calls.length = 0;
     mkdirSync(directory);
     replaceFile(join(directory, 'a'), 'x', 'open');
-    const folderCalls = process.platform === 'win32' ? [] : ['openSync', 'fsyncSync'];
+    const directoryCalls = process.platform === 'win32' ? [] : ['openSync', 'fsyncSync'];
     const fileCalls = ['openSync', 'writeFileSync', 'fsyncSync', 'renameSync'];
-    expect(power.calls).toEqual(['mkdirSync', ...fileCalls, ...folderCalls]);
+    expect(power.calls).toEqual(['mkdirSync', ...fileCalls, ...directoryCalls]);
   });
 
   test('is never overwritten on creation, with or without hard links', () => {

@@ -285,13 +285,13 @@ describe('the lines of a status', () => {
 });
 
 describe('the ports of dev', () => {
-  const folders: string[] = [];
+  const directories: string[] = [];
   const directory = (): string => {
     const path = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
-    folders.push(path);
+    directories.push(path);
     return path;
   };
-  afterEach(() => folders.splice(0).forEach((path) => rmSync(path, { recursive: true })));
+  afterEach(() => directories.splice(0).forEach((path) => rmSync(path, { recursive: true })));
 
   const save = (path: string, ports: number[], withData: boolean): void => {
     const members = ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));

@@ -339,19 +339,19 @@ test.each(Object.keys(calls) as Method[])(
       const code = await codeOf(() => invoke(kv, name, given, options));
       if (!refusals.includes(code ?? '')) seen.push(`${what}: ${code ?? 'taken'}`);
     };
-    for (const [words, value, ...right] of hostile) {
+    for (const [message, value, ...right] of hostile) {
       for (const [index, [, ...kinds]] of call.given.entries()) {
         if (kinds.some((kind) => right.includes(kind))) continue;
         await attempt(
-          `argument ${index}, ${words}`,
+          `argument ${index}, ${message}`,
           good.map((old, place) => (place === index ? value() : old)),
           {},
         );
       }
       for (const [option, kind] of Object.entries(call.options)) {
-        if (!right.includes(kind)) await attempt(`${option}, ${words}`, good, { [option]: value() });
+        if (!right.includes(kind)) await attempt(`${option}, ${message}`, good, { [option]: value() });
       }
-      if (!right.includes('options')) await attempt(`options, ${words}`, good, value());
+      if (!right.includes('options')) await attempt(`options, ${message}`, good, value());
     }
     expect(seen).toEqual([]);
     expect((await kv.put('after', '')).revision).toBe(revision + 1);
@@ -360,14 +360,14 @@ test.each(Object.keys(calls) as Method[])(
 
 test('connect rejects every invalid option before it dials', async () => {
   const good = { endpoints: ['127.0.0.1:1'], lazy: true };
-  for (const [words, value, ...right] of hostile) {
+  for (const [message, value, ...right] of hostile) {
     for (const [option, kind] of Object.entries(connectOptions)) {
       if (right.includes(kind)) continue;
       const code = await codeOf(() => connect({ ...good, [option]: value() }));
-      expect(code, `${option}, ${words}`).toBe('INVALID_ARGUMENT');
+      expect(code, `${option}, ${message}`).toBe('INVALID_ARGUMENT');
     }
     if (right.includes('options')) continue;
-    expect(await codeOf(() => connect(value() as never)), words).toBe('INVALID_ARGUMENT');
+    expect(await codeOf(() => connect(value() as never)), message).toBe('INVALID_ARGUMENT');
   }
 });
 
@@ -377,13 +377,13 @@ test('invalid tls options are rejected too, also when a function returns them', 
     const code = await codeOf(() => connect({ endpoints: ['127.0.0.1:1'], lazy: true, tls }));
     if (code !== 'INVALID_ARGUMENT' && code !== 'CONFIG') seen.push(`${what}: ${code ?? 'taken'}`);
   };
-  for (const [words, value, ...right] of hostile) {
-    if (!right.includes('tls')) await attempt(`from a function, ${words}`, () => value() as TlsOptions);
+  for (const [message, value, ...right] of hostile) {
+    if (!right.includes('tls')) await attempt(`from a function, ${message}`, () => value() as TlsOptions);
     for (const field of ['ca', 'cert', 'key', 'passphrase', 'servername']) {
       const given = value();
       const isRight =
         (field === 'passphrase' && typeof given === 'string') || (field === 'servername' && given === 'text');
-      if (!isRight) await attempt(`${field}, ${words}`, { [field]: given });
+      if (!isRight) await attempt(`${field}, ${message}`, { [field]: given });
     }
   }
   expect(seen).toEqual([]);
@@ -394,12 +394,12 @@ test('an invalid listener or event name is rejected', async () => {
   const kv = cluster.client();
   const seen: string[] = [];
   for (const call of ['on', 'off'] as const) {
-    for (const [words, value, ...right] of hostile) {
+    for (const [message, value, ...right] of hostile) {
       const names = [() => kv[call](value() as never, () => undefined)];
       if (!right.includes('function')) names.push(() => kv[call]('leader', value() as never));
       for (const attempt of names) {
         const code = await codeOf(() => void attempt());
-        if (code !== 'INVALID_ARGUMENT') seen.push(`${call}, ${words}: ${code ?? 'taken'}`);
+        if (code !== 'INVALID_ARGUMENT') seen.push(`${call}, ${message}: ${code ?? 'taken'}`);
       }
     }
   }

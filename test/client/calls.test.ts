@@ -158,7 +158,7 @@ describe('previous values', () => {
 });
 
 test('a fake has what the code under test uses, and no more', async () => {
-  const greeting = async (kv: Pick<Keys, 'get'>, id: string): Promise<string> =>
+  const hello = async (kv: Pick<Keys, 'get'>, id: string): Promise<string> =>
     `hello ${(await kv.get(`users/${id}`))?.text() ?? 'stranger'}`;
   const users = new Map([['users/42', 'Ada']]);
   const fake: Pick<Keys, 'get'> = {
@@ -167,8 +167,8 @@ test('a fake has what the code under test uses, and no more', async () => {
       return Promise.resolve(value === undefined ? undefined : makeEntry(key, value, { modRevision: 7 }));
     },
   };
-  expect(await greeting(fake, '42')).toBe('hello Ada');
-  expect(await greeting(fake, '43')).toBe('hello stranger');
+  expect(await hello(fake, '42')).toBe('hello Ada');
+  expect(await hello(fake, '43')).toBe('hello stranger');
   expect(makeEntry('ключ', '☃')).toMatchObject({ keyText: 'ключ', version: 1, modRevision: 1 });
   expect(() => makeEntry('', 'x')).toThrow(/must not be empty/);
 });

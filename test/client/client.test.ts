@@ -291,10 +291,10 @@ describe('options', () => {
       [() => 1, 'a function'],
       [Buffer.from('x'), 'bytes'],
     ];
-    for (const [options, words] of wrong) {
+    for (const [options, message] of wrong) {
       expect(await setup.error(attempt(options))).toMatchObject({
         code: 'INVALID_ARGUMENT',
-        message: `${name} takes an object of options, not ${words}`,
+        message: `${name} takes an object of options, not ${message}`,
       });
     }
   });

@@ -53,7 +53,7 @@ describe('a value', () => {
       'age: Invalid value: Expected >=0 but received -1',
     ],
     ['arktype', type({ name: 'string', age: 'number >= 0', tags: 'string[]' }), 'age: must be non-negative'],
-  ])('is checked by %s before it is sent', (_name, schema, words) =>
+  ])('is checked by %s before it is sent', (_name, schema, message) =>
     withClient(async (kv) => {
       const users = kv.collection('users/', schema);
       const { revision } = await users.put('1', ada);
@@ -63,7 +63,7 @@ describe('a value', () => {
 
       const error = await errorOf(() => users.put('1', { ...ada, age: -1 }));
       expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'none' });
-      expect(error.message).toBe(`put users/1: ${words}`);
+      expect(error.message).toBe(`put users/1: ${message}`);
       expect(error.details).toMatchObject({ operation: 'put', key: 'users/1', issues: [{ path: 'age' }] });
       expect((await kv.getWithRevision('users/1')).revision).toBe(revision);
     }),
@@ -342,15 +342,15 @@ test('watches and views report ids and values, and end like those of the client'
     await users.put('1', ada);
     const { revision } = await users.delete('1');
     await users.put('2', ada);
-    const told: string[] = [];
+    const reported: string[] = [];
     for await (const { events, position } of watch) {
       for (const event of events) {
-        if (event.kind === 'put') told.push(`${event.id} is ${event.entry.value.name}`);
-        else told.push(`${event.id} was ${event.previous?.value.name}`);
+        if (event.kind === 'put') reported.push(`${event.id} is ${event.entry.value.name}`);
+        else reported.push(`${event.id} was ${event.previous?.value.name}`);
       }
       if (position.revision === start + 3) break;
     }
-    expect(told).toEqual(['1 is Ada', '1 was Ada', '2 is Ada']);
+    expect(reported).toEqual(['1 is Ada', '1 was Ada', '2 is Ada']);
     expect(watch.status.state).toBe('ended');
     expect(watch.position).toEqual({ revision: start + 3 });
 
@@ -430,7 +430,7 @@ describe('a value of an earlier version', () => {
 test('a collection with an invalid definition is rejected', () =>
   withClient(async (kv) => {
     const make = kv.collection.bind(kv) as (prefix: unknown, schema: unknown, options?: object) => unknown;
-    for (const [words, ...given] of [
+    for (const [message, ...given] of [
       ['prefix must be', 5, User],
       ['prefix must be', Buffer.from('users/'), User],
       ['schema must implement', 'users/', undefined],
@@ -443,7 +443,7 @@ test('a collection with an invalid definition is rejected', () =>
       ['coder is not an option', 'users/', User, { coder: 'json' }],
     ] as const) {
       const error = await errorOf(() => make(given[0], given[1], given[2]));
-      expect([error.code, error.message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining(words)]);
+      expect([error.code, error.message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining(message)]);
     }
   }));
 

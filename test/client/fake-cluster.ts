@@ -110,7 +110,7 @@ export class FakeCluster {
     this.log = [];
     // The next leader commits them without sending a response.
     for (const { command } of kept) this.apply(command);
-    for (const node of this.nodes) node.tellLeader();
+    for (const node of this.nodes) node.announceLeader();
   }
 
   propose(proposal: Proposal): void {
@@ -313,7 +313,7 @@ export class ClusterNode implements FakeNode {
     else if (link.isOpen) link.reply(frame);
   }
 
-  tellLeader(): void {
+  announceLeader(): void {
     const { leader, term, clusterTimeMs } = this.cluster;
     const notice = { kind: 'leader', leaderId: leader?.nodeId, term, clusterTimeMs, why: '' } as const;
     for (const link of this.links) this.answer(link, notice);

@@ -72,12 +72,12 @@ describe('diff and undo', () => {
       { put: 'b', value: '2' },
       { put: 'c', value: '1' },
     ]);
-    const words = (await kv.diff(revision - 1)).map(({ keyText, before, after }) => [
+    const message = (await kv.diff(revision - 1)).map(({ keyText, before, after }) => [
       keyText,
       before?.text(),
       after?.text(),
     ]);
-    expect(words).toEqual([
+    expect(message).toEqual([
       ['a', '1', undefined],
       ['b', '1', '2'],
       ['c', undefined, '1'],

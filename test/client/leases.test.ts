@@ -270,7 +270,7 @@ test.each([
   for (const [seed, leadsMs] of [500, 990, 1_100].entries()) {
     await withCluster(async (kv, c) => {
       await kv.get('a');
-      const askedMs = c.now;
+      const requestedMs = c.now;
       const lease = await kv.grantLease({ ttlMs });
       const grantedMs = c.now;
       await kv.put('a', '', { lease });
@@ -287,7 +287,7 @@ test.each([
         c.restart(leader);
       }
       await lifeOf(kv, c, 'a');
-      expect(c.now - askedMs).toBeGreaterThanOrEqual(ttlMs);
+      expect(c.now - requestedMs).toBeGreaterThanOrEqual(ttlMs);
       expect(c.now - grantedMs - ttlMs - withoutMs).toBeLessThanOrEqual(1_000);
     }, seed);
   }

@@ -17,7 +17,7 @@ class Nodes {
     alarm: () => ({ set: () => undefined, clear: () => undefined }),
     nowMs: () => 0,
     pause: (_min: number, _max: number, done: () => void) => done(),
-    sawRevision: () => undefined,
+    observeRevision: () => undefined,
     nodes: () => [],
     openStream: ({ argument }: StreamRequest, reader: StreamReader) => {
       this.asked.push(decodeWatchRequest(argument).from);

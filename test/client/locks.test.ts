@@ -111,11 +111,11 @@ describe('a lock', () => {
       const { id, ttlMs } = lease;
       const drawn = { id, ttlMs, signal: controller.signal, isAlive: true, remainingMs: ttlMs };
       const refusal = new KvorumError('CONFLICT', 'the id is taken');
-      const patience = new WaitScope();
-      patience.endWith(drawn.signal, () => refusal);
+      const timeout = new WaitScope();
+      timeout.endWith(drawn.signal, () => refusal);
       let refuse = (): void => undefined;
       const answered = new Promise<void>((resolve) => (refuse = resolve));
-      const waiting = errorOf(new WaitQueue(kv, 'jobs', drawn, answered).wait(atOnce, patience));
+      const waiting = errorOf(new WaitQueue(kv, 'jobs', drawn, answered).wait(atOnce, timeout));
       while ((await kv.count({ prefix: 'jobs/' })) === 0);
       controller.abort();
       refuse();

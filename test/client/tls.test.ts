@@ -106,14 +106,14 @@ describe('a client with a certificate of the cluster', () => {
       () => issued(shop, 'node/n1', { during: expired }),
     ],
     ['one that is not valid yet', /not valid yet/, () => issued(shop, 'node/n1', { during: early })],
-  ])('rejects %s before sending any data', async (_what, words, shown) => {
+  ])('rejects %s before sending any data', async (_what, message, shown) => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const { endpoint, heard } = await startListener({ ...shown(), maxVersion });
       const reason = await reasonOf(endpoint, { tls: user });
       expect(reason).toMatch(
         /; certificate: .*(node n1|user stock), issued by .*authority, valid until .* GMT$/,
       );
-      expect(reason).toMatch(words);
+      expect(reason).toMatch(message);
       expect(heard).toEqual([]);
     }
   });
@@ -182,9 +182,9 @@ describe('a client without a certificate', () => {
       () => foreignLeaf('user/stock', shop),
     ],
     ['an authority that Node does not know', /its CA is not trusted here/, {}, () => local],
-  ])('refuses %s', async (_what, words, given, shown) => {
+  ])('refuses %s', async (_what, message, given, shown) => {
     const { endpoint, heard } = await startListener(shown());
-    expect(await reasonOf(endpoint, { tls: given })).toMatch(words);
+    expect(await reasonOf(endpoint, { tls: given })).toMatch(message);
     expect(heard).toEqual([]);
   });
 
@@ -260,11 +260,11 @@ describe('a session', () => {
 });
 
 describe('certificates and keys', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
-  afterAll(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
+  afterAll(() => rmSync(directory, { recursive: true }));
   const file = (name: string, text: string | Buffer): string => {
-    writeFileSync(join(folder, name), text);
-    return join(folder, name);
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
   };
   const { cert, key } = issued(shop, 'user/orders');
 
@@ -292,7 +292,7 @@ describe('certificates and keys', () => {
       /^tls.ca: \/none\/ca.crt is not PEM.*ENOENT$/,
       () => ({ ca: '/none/ca.crt' }),
     ],
-    ['a folder', /EISDIR$/, () => ({ ca: folder })],
+    ['a folder', /EISDIR$/, () => ({ ca: directory })],
     [
       'a file that is too long',
       /more than 1048576 bytes/,
@@ -321,10 +321,10 @@ describe('certificates and keys', () => {
         throw new Error('no vault');
       },
     ],
-  ])('are refused before anything is dialed: %s', async (_what, words, given) => {
+  ])('are refused before anything is dialed: %s', async (_what, message, given) => {
     const tls = given() as TlsOptions;
     const error = await errorOf(connect({ endpoints: ['127.0.0.1:1'], lazy: true, tls }));
-    expect(error).toMatchObject({ code: 'CONFIG', message: expect.stringMatching(words) as string });
+    expect(error).toMatchObject({ code: 'CONFIG', message: expect.stringMatching(message) as string });
     // Neither a line of the key, nor what the system says with it.
     for (const line of bare.trim().split('\n')) expect(inspect(error)).not.toContain(line);
   });
@@ -341,17 +341,17 @@ describe('certificates and keys', () => {
 describe('a function that gives credentials', () => {
   test('is called again when the current credentials are no longer valid', async () => {
     const server = await startServer(node);
-    let authority: TestCa = shop;
+    let ca: TestCa = shop;
     let asked = 0;
     const tls = (): TlsOptions => {
       asked++;
-      return issued(authority, 'user/orders');
+      return issued(ca, 'user/orders');
     };
     await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: waitTimeoutMs });
     await kv.put('k', '1');
     expect(asked).toBe(1);
     await server.stop();
-    authority = stranger;
+    ca = stranger;
     server.tls = issued(stranger, 'node/n1');
     await server.start();
     await kv.put('k', '2');

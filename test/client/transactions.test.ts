@@ -98,12 +98,12 @@ describe('txn', () => {
       { success: [{ put: 'a', value: '' }, { delete: { prefix: 'a' } }] },
       /writes the key "a" more than once/,
     ],
-  ])('rejects %s, naming the path', async (_name, given, words) => {
+  ])('rejects %s, naming the path', async (_name, given, message) => {
     await using cluster = await testCluster({ nodes: 1 });
     const kv = cluster.client();
     const error = await codeOf(() => kv.txn(given as Transaction));
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT' });
-    expect((error as Error).message).toMatch(words);
+    expect((error as Error).message).toMatch(message);
     expect((await kv.getWithRevision('a')).revision).toBe(0);
   });
 
@@ -111,13 +111,13 @@ describe('txn', () => {
     await using cluster = await testCluster({ nodes: 1 });
     const kv = cluster.client();
     const many = Array.from({ length: 12_001 }, (_, n) => ({ put: `k${n}`, value: '' }));
-    for (const [count, words] of [
+    for (const [count, message] of [
       [12_001, '12001 compares and steps, over the limit of 12000'],
       [10_001, 'touches 10001 keys or more; the limits are 10000 keys'],
     ] as const) {
       const error = await codeOf(() => kv.batch(many.slice(0, count)));
       expect(error).toMatchObject({ code: 'TOO_LARGE', outcome: 'none' });
-      expect((error as Error).message).toContain(words);
+      expect((error as Error).message).toContain(message);
     }
     expect((await kv.batch(many.slice(0, 10_000))).revision).toBe(1);
     expect(await kv.count()).toBe(10_000);

@@ -17,7 +17,7 @@ async function through(watch: Watch, revision: number): Promise<WatchBatch[]> {
 }
 
 /** `+key=value@revision` or `-key@revision`; with `previous`, the previous value follows a `<`. */
-function told(batches: readonly WatchBatch[]): string[] {
+function reported(batches: readonly WatchBatch[]): string[] {
   return batches.flatMap(({ events }) =>
     events.map(({ kind, keyText, entry, previous, revision }) => {
       const now = kind === 'put' ? `+${keyText}=${entry?.text()}` : `-${keyText}`;
@@ -38,7 +38,7 @@ describe('a watch gives', () => {
       await kv.batch([{ put: 'a/2', value: 'y' }, { put: 'b/2', value: 'no' }, { delete: 'a/1' }]);
       const { revision } = await kv.put('a/1', 'z');
       const batches = await through(watch, revision);
-      expect(told(batches)).toEqual(['+a/1=x@2<old', '+a/2=y@4', '-a/1@4<x', '+a/1=z@5']);
+      expect(reported(batches)).toEqual(['+a/1=x@2<old', '+a/2=y@4', '-a/1@4<x', '+a/1=z@5']);
       expect(batches.map(({ revision: of, more }) => [of, more])).toEqual([
         [2, false],
         [4, false],
@@ -74,7 +74,7 @@ describe('a watch gives', () => {
       ]);
       const { revision } = await kv.delete({ start: 'a' });
       const batches = await through(watch, options.filter === 'puts' ? revision - 1 : revision);
-      expect(told(batches).filter((line) => !/@[67]/.test(line))).toEqual(expected);
+      expect(reported(batches).filter((line) => !/@[67]/.test(line))).toEqual(expected);
     }),
   );
 
@@ -86,11 +86,11 @@ describe('a watch gives', () => {
       }
       await using watch = kv.watch({ startRevision: 1 });
       const batches = await through(watch, 40);
-      expect(told(batches)).toHaveLength(2_000);
-      expect(new Set(told(batches)).size).toBe(2_000);
+      expect(reported(batches)).toHaveLength(2_000);
+      expect(new Set(reported(batches)).size).toBe(2_000);
       for (const at of [0, 7, 38]) {
         await using later = kv.watch({ startAfter: batches[at]?.position });
-        expect(told(await through(later, 40))).toEqual(told(batches.slice(at + 1)));
+        expect(reported(await through(later, 40))).toEqual(reported(batches.slice(at + 1)));
       }
     }));
 
@@ -109,7 +109,7 @@ describe('a watch gives', () => {
       ]);
       // From within the transaction.
       await using later = kv.watch({ startAfter: batches[2]?.position });
-      expect(told(await through(later, 2))).toEqual(told(batches.slice(3)));
+      expect(reported(await through(later, 2))).toEqual(reported(batches.slice(3)));
     }));
 });
 
@@ -144,7 +144,7 @@ test('an unread watch blocks no other call and misses nothing', () =>
     const batches = await through(other, 30);
     expect(batches).toHaveLength(30);
     expect(idle.status.revision).toBeLessThan(30);
-    expect(told(await through(idle, 30))).toEqual(told(batches));
+    expect(reported(await through(idle, 30))).toEqual(reported(batches));
   }));
 
 test('watches beyond the 1,000 of a connection wait until others are closed', () =>
@@ -213,14 +213,14 @@ describe('a watch goes on', () => {
         isFirst: true,
         more: false,
       });
-      expect(told(set === undefined ? [] : [set])).toEqual([
+      expect(reported(set === undefined ? [] : [set])).toEqual([
         '+k/1=16@16',
         '+k/2=17@17',
         '+k/3=18@18',
         '+k/4=19@19',
       ]);
       await kv.put('k/0', 'new');
-      expect(told(await through(watch, 22))).toEqual(['+k/0=new@22']);
+      expect(reported(await through(watch, 22))).toEqual(['+k/0=new@22']);
       await using strict = kv.watch({ startRevision: 21, resync: false });
       expect(await errorOf(strict.next())).toMatchObject({ code: 'COMPACTED' });
       expect(await strict.next()).toEqual({ done: true, value: undefined });
@@ -248,7 +248,7 @@ describe('a live view', () => {
         3,
       ]);
       const { value } = (await changes.next()) as { value: WatchBatch };
-      expect(told([value]).sort()).toEqual(['+u/0=Zoe@3', '+u/1=Eve@2<Ada', '-u/2@3<Bob']);
+      expect(reported([value]).sort()).toEqual(['+u/0=Zoe@3', '+u/1=Eve@2<Ada', '-u/2@3<Bob']);
       cluster.crash(cluster.leader);
       const later = await kv.put('u/9', 'Kim');
       await users.reached(later.revision);
@@ -269,7 +269,7 @@ test('a slow reader of a live view gets each key once', () =>
     const { revision } = await kv.delete('b');
     await view.reached(revision);
     const { value } = (await changes.next()) as { value: WatchBatch };
-    expect(told([value])).toEqual(['+a=3@4<old']);
+    expect(reported([value])).toEqual(['+a=3@4<old']);
   }));
 
 test('a reader that never catches up does not keep what it has read', () =>
@@ -283,7 +283,7 @@ test('a reader that never catches up does not keep what it has read', () =>
     }
     // The window has room for 13 of them.
     expect(await survivorsOf(read)).toBeLessThan(25);
-    expect(told(await through(watch, 100))).toHaveLength(20);
+    expect(reported(await through(watch, 100))).toHaveLength(20);
   }));
 
 test('an aborted watch drops unread batches, and its position is after the last one read', () =>
@@ -319,11 +319,11 @@ describe('a closed client', () => {
       const changes = view.changes();
       await kv.put('a', '1');
       await kv.put('b', '2');
-      expect(told(await through(watch, 1))).toEqual(['+a=1@1']);
+      expect(reported(await through(watch, 1))).toEqual(['+a=1@1']);
       await view.reached(2);
       const waiting = changes.next().then(() => changes.next());
       await client.close();
-      expect(told(await through(watch, 2))).toEqual(['+b=2@2']);
+      expect(reported(await through(watch, 2))).toEqual(['+b=2@2']);
       expect(await watch.next()).toEqual({ done: true, value: undefined });
       expect(await waiting).toEqual({ done: true, value: undefined });
       expect([watch.status.state, view.status.state, watch.position]).toEqual([
@@ -340,7 +340,7 @@ describe('the position of a watch', () => {
     withCluster(async (kv, cluster) => {
       await kv.batch(Array.from({ length: 8 }, (_, at) => ({ put: `k${at}`, value: 'v'.repeat(60_000) })));
       for (let i = 0; i < 10; i++) await kv.put('k', String(i));
-      const all = told(await through(kv.watch({ startRevision: 1 }), 11));
+      const all = reported(await through(kv.watch({ startRevision: 1 }), 11));
       const watch = kv.watch({ startRevision: 1 });
       const batches: WatchBatch[] = [];
       for (let left = taken; left > 0; left--) batches.push((await watch.next()).value as WatchBatch);
@@ -349,7 +349,7 @@ describe('the position of a watch', () => {
       await watch.return?.();
       await watch[Symbol.asyncDispose]();
       const rest = await through(kv.watch({ startAfter: watch.position }), 11);
-      expect(told([...batches, ...rest])).toEqual(all);
+      expect(reported([...batches, ...rest])).toEqual(all);
     }),
   );
 });
@@ -360,14 +360,14 @@ describe('what others write', () => {
       await using watch = kv.watch({ prefix: 'mine/' });
       await using view = await kv.live({ prefix: 'mine/' });
       const { revision } = await kv.put('mine/1', 'x');
-      expect(told(await through(watch, revision))).toHaveLength(1);
+      expect(reported(await through(watch, revision))).toHaveLength(1);
       const later = await kv.put('theirs/1', 'x');
       await view.reached(later.revision);
       expect(view.revision).toBe(later.revision);
       await cluster.waitFor(() => watch.position?.revision === later.revision);
       await kv.put('mine/2', 'y');
       await using next = kv.watch({ prefix: 'mine/', startAfter: watch.position });
-      expect(told(await through(next, later.revision + 1))).toEqual([`+mine/2=y@${later.revision + 1}`]);
+      expect(reported(await through(next, later.revision + 1))).toEqual([`+mine/2=y@${later.revision + 1}`]);
     }));
 });
 

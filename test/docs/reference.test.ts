@@ -19,11 +19,11 @@ function formatNumber(value: number, unit: Setting['unit']): string {
   return `${rest.toLocaleString('en')} ${units[power] ?? ''}`;
 }
 
-function settingRow(name: string, { default: preset, min, max, unit, words }: Setting): string[] {
+function settingRow(name: string, { default: preset, min, max, unit, words: message }: Setting): string[] {
   const lowest = formatNumber(min, unit);
   const bounds =
     max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;
-  return [code(name), formatNumber(preset, unit), bounds, words];
+  return [code(name), formatNumber(preset, unit), bounds, message];
 }
 
 test('the settings page matches the declared settings', async () => {

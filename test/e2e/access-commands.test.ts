@@ -99,9 +99,9 @@ test('the commands of the guide print what their comments say', async () => {
       continue;
     }
     const expanded = text.replace(/"?\$([A-Z_]+)"?/g, (_all, name: string) => environment[name] ?? '');
-    const [, captured, token, words = ''] =
+    const [, captured, token, message = ''] =
       /^(?:export )?(?:(\w+)=\$\(|KVORUM_TOKEN=(\S+) )?kvorum ([^)]*)\)?$/.exec(expanded) ?? [];
-    const argv = words.split(' ').map((word) => (word === 'access.yaml' ? file : word));
+    const argv = message.split(' ').map((word) => (word === 'access.yaml' ? file : word));
     const { stdout, error } = await kvorum(argv, token === undefined ? {} : { KVORUM_TOKEN: token });
     const code = /lacks|not valid/.test(comment) ? 7 : comment.startsWith('no user') ? 1 : 0;
     expect(stdout + (error?.message ?? ''), line).toContain(comment);

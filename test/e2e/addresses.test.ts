@@ -153,12 +153,12 @@ test('a node with an outdated cluster file reports the moved member and both add
   cluster.write();
   await cluster.start(third);
   const args = `node n3 is unreachable at ${before}, but connects from 127.0.0.1`;
-  const troubleOf = async (): Promise<string> =>
+  const warningsOf = async (): Promise<string> =>
     (await client.status()).nodes.find(({ id }) => id === 'n1')?.trouble ?? '';
-  await until(async () => (await troubleOf()).includes(args), args, troubleOf);
+  await until(async () => (await warningsOf()).includes(args), args, warningsOf);
   await until(() => first.command?.stderr().includes('"event":"memberElsewhere"'), 'its line in the log');
   await cluster.reload(first);
-  await until(async () => !(await troubleOf()).includes('n3'), 'n3 is reached', troubleOf);
+  await until(async () => !(await warningsOf()).includes('n3'), 'n3 is reached', warningsOf);
 });
 
 test('reloading an invalid cluster file changes nothing and logs the reason', async () => {

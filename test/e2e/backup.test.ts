@@ -147,10 +147,10 @@ describe('kvorum backup save', () => {
     const cwd = temporaryDirectory();
     const missing = await kvorum(['backup', 'save', 'none/all.backup'], { cwd });
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
-    const fromNobody = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
+    const anonymous = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
     // The timeout may expire between the handshake and the next attempt.
     const stranger = await until(async () => {
-      const result = await runUntilNodeResponds(fromNobody, { cwd, environment: shared.environment });
+      const result = await runUntilNodeResponds(anonymous, { cwd, environment: shared.environment });
       return !result.stderr.includes(': connected to ') && result;
     }, 'a node to be asked');
     expect([stranger.code, stranger.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);

@@ -34,8 +34,8 @@ function clusterFile(directory: string, content: unknown): string {
   return path;
 }
 
-function startNode(file: string, node: string, dataFolder: string): Promise<CommandResult> {
-  return runCommand(['start', '--cluster', file, '--node', node, '--data-dir', dataFolder]);
+function startNode(file: string, node: string, dataDirectory: string): Promise<CommandResult> {
+  return runCommand(['start', '--cluster', file, '--node', node, '--data-dir', dataDirectory]);
 }
 
 async function freeMembers(): Promise<{ id: string; address: string }[]> {
@@ -103,10 +103,10 @@ describe('start rejects', () => {
     const { cluster } = await sharedCluster();
     const directory = temporaryDirectory();
     const members = await freeMembers();
-    const dataFolder = cluster.nodes[0]?.dataDirectory ?? '';
-    const { code, stderr } = await startNode(clusterFile(directory, { members }), 'n1', dataFolder);
+    const dataDirectory = cluster.nodes[0]?.dataDirectory ?? '';
+    const { code, stderr } = await startNode(clusterFile(directory, { members }), 'n1', dataDirectory);
     expect(code, stderr).toBeGreaterThan(0);
-    expect(stderr).toContain(dataFolder);
+    expect(stderr).toContain(dataDirectory);
     expect(stderr).toMatch(/another process|in use|locked/);
   });
 

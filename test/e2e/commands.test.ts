@@ -41,11 +41,11 @@ function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise
 }
 
 describe('a cluster with TLS', () => {
-  const authority = caOf();
-  const { cert, key } = issued(authority, 'user/orders');
+  const ca = caOf();
+  const { cert, key } = issued(ca, 'user/orders');
 
   test('accepts its own client certificate and rejects one from another cluster', async () => {
-    const tls = { ...issued(authority, 'node/n1'), requestCert: true };
+    const tls = { ...issued(ca, 'node/n1'), requestCert: true };
     const server = await new TinyServer(0, tls).start();
     onCleanup(() => server.stop());
     const directory = temporaryDirectory();
@@ -53,13 +53,13 @@ describe('a cluster with TLS', () => {
       writeFileSync(join(directory, name), text);
       return join(directory, name);
     };
-    const flags = ['--endpoints', server.endpoint, '--ca', save('ca.crt', authority.pem)];
+    const flags = ['--endpoints', server.endpoint, '--ca', save('ca.crt', ca.pem)];
     // Containers often receive the PEM text instead of a file path.
     const environment = { KVORUM_CERT: cert, KVORUM_CERT_KEY: key };
     expect(await kvorum(['put', 'k', 'v', ...flags], { environment })).toMatchObject({ code: 0 });
     const files = ['--cert', save('own.crt', cert), '--key', save('own.key', key)];
     expect(await kvorum(['get', 'k', ...flags, ...files])).toMatchObject({ code: 0, stdout: 'v' });
-    const other = issued(authority, 'user/orders', { cluster: 'wares' });
+    const other = issued(ca, 'user/orders', { cluster: 'wares' });
     const strange = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
     const refused = await runUntilNodeResponds(['get', 'k', ...flags, '--timeout', '3s'], {
       environment: strange,
@@ -71,7 +71,7 @@ describe('a cluster with TLS', () => {
   test('does not print the contents of an unusable private key', async () => {
     const [, secret = ''] = key.split('\n');
     for (const broken of [secret, key.replace('PRIVATE', 'PUBLIC'), key.slice(0, -40)]) {
-      const environment = { KVORUM_CA: authority.pem, KVORUM_CERT: cert, KVORUM_CERT_KEY: broken };
+      const environment = { KVORUM_CA: ca.pem, KVORUM_CERT: cert, KVORUM_CERT_KEY: broken };
       const { code, stdout, stderr } = await kvorum(['get', 'k', '--json'], { environment });
       expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
       expect(stderr).toMatch(/tls.key/);

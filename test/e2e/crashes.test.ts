@@ -126,7 +126,7 @@ describe('three processes', () => {
 
   test('lose nothing while each node is killed and restarted under load', async () => {
     const script = new URL('./kill-each.js', import.meta.url).pathname;
-    const flags = ['--writes', '3000', '--turns', '1', '--patience-ms', String(waitTimeoutMs)];
+    const flags = ['--writes', '3000', '--turns', '1', '--timeout-ms', String(waitTimeoutMs)];
     const result = await startProgram(process.execPath, [script, ...flags]).result;
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
     expect(result.stdout).toContain('3000 of 3000 writes acknowledged, 0 unknown, 3 nodes killed');

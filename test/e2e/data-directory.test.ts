@@ -30,8 +30,8 @@ async function oneNode(): Promise<{ folder: string; file: string; data: string; 
 /** The distinct modes of the directory and everything in it. Throws if a file is renamed during the scan. */
 function modesBelow(data: string): { folders: string[]; files: string[] } {
   const all = readdirSync(data, { recursive: true, encoding: 'utf8' }).map((name) => join(data, name));
-  const modes = (isFolder: boolean): string[] => {
-    const some = [data, ...all].map((path) => lstatSync(path)).filter((s) => s.isDirectory() === isFolder);
+  const modes = (isDirectory: boolean): string[] => {
+    const some = [data, ...all].map((path) => lstatSync(path)).filter((s) => s.isDirectory() === isDirectory);
     return [...new Set(some.map(({ mode }) => (mode & 0o777).toString(8)))];
   };
   return { folders: modes(true), files: modes(false) };

@@ -25,15 +25,15 @@ test('the steps of docs/operations/deploy.md give a cluster that tolerates one f
       .map((line) => line.split(' ')),
   );
 
-  for (const words of certificates) {
-    const { code, stderr } = await runCommand(words.slice(2), { cwd });
+  for (const message of certificates) {
+    const { code, stderr } = await runCommand(message.slice(2), { cwd });
     expect(code, stderr).toBe(0);
   }
   const [, start = ''] = /^ExecStart=\S+ (.*)$/m.exec(page) ?? [];
   const nodes = ['n1', 'n2', 'n3'].map((id) => startCommand(start.replaceAll('%i', id).split(' ')));
   for (const node of nodes) await untilPrints(node, /started as a cluster member/);
 
-  const variables = check.filter(([first]) => first === 'export').flatMap((words) => words.slice(1));
+  const variables = check.filter(([first]) => first === 'export').flatMap((message) => message.slice(1));
   const environment = Object.fromEntries(variables.map((pair) => pair.split('='))) as Record<string, string>;
   const status = await until(async () => {
     const { stdout } = await runCommand(check.at(-1)?.slice(2) ?? [], { cwd, environment });

@@ -2,7 +2,7 @@
 // Writes through the client while each node is killed with SIGKILL and restarted. Then checks that every
 // acknowledged write exists, that none was applied twice, and that all nodes agree.
 //
-//   node test/e2e/kill-each.js [--writes 20000] [--writers 64] [--turns 2] [--patience-ms 60000]
+//   node test/e2e/kill-each.js [--writes 20000] [--writers 64] [--turns 2] [--timeout-ms 60000]
 //
 // Needs the built package (`npm run build`). Exits with 0 on success, or with 1 and a list of violations.
 //
@@ -25,12 +25,12 @@ const { values } = parseArgs({
     writes: { type: 'string', default: '20000' },
     writers: { type: 'string', default: '64' },
     turns: { type: 'string', default: '2' },
-    'patience-ms': { type: 'string', default: '60000' },
+    'timeout-ms': { type: 'string', default: '60000' },
   },
 });
 
 /** The timeout of every wait. */
-const patienceMs = Number(values['patience-ms']);
+const timeoutMs = Number(values['timeout-ms']);
 
 /** Records every write, in sequence order, with its outcome. */
 class Ledger {
@@ -59,7 +59,7 @@ async function write(client, writer, ledger, limit) {
     const repeats = number % 4 === 3;
     const key = repeats ? `repeated/${writer}` : `unique/${number}`;
     try {
-      const options = { timeoutMs: patienceMs, ...(repeats ? {} : { ifAbsent: true }) };
+      const options = { timeoutMs, ...(repeats ? {} : { ifAbsent: true }) };
       const { revision } = await client.put(key, `value ${number}`, options);
       ledger.acknowledged += 1;
       if (repeats) note(ledger, key, { value: `value ${number}`, revision });
@@ -94,7 +94,7 @@ function note(ledger, key, written) {
 async function check(client, ledger, firstRevision) {
   const complaints = [...ledger.failures];
   const byKey = new Map();
-  for await (const entry of client.range({ prefix: 'unique/', timeoutMs: patienceMs })) {
+  for await (const entry of client.range({ prefix: 'unique/', timeoutMs })) {
     byKey.set(Buffer.from(entry.key).toString(), entry);
   }
   for (const [key, revision] of ledger.unique) {
@@ -111,7 +111,7 @@ async function check(client, ledger, firstRevision) {
       complaints.push(`${key} holds ${entry.text()}`);
   }
   for (const [key, { acknowledged, unknown, value, revision }] of ledger.repeated) {
-    const entry = await client.get(key, { timeoutMs: patienceMs });
+    const entry = await client.get(key, { timeoutMs });
     const version = entry?.version ?? 0;
     if (version < acknowledged || version > acknowledged + unknown) {
       complaints.push(`${key}: ${acknowledged} writes acknowledged, ${unknown} unknown, version ${version}`);
@@ -137,7 +137,7 @@ async function check(client, ledger, firstRevision) {
 /** Waits for a status in which all nodes report a state hash for the same index. */
 async function agreement(client) {
   let status;
-  const giveUpAt = performance.now() + patienceMs;
+  const giveUpAt = performance.now() + timeoutMs;
   while (performance.now() < giveUpAt) {
     status = await client.status();
     const whole = status.nodes.every((node) => node.reachable);
@@ -155,7 +155,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
     const settled = () => ledger.acknowledged + ledger.unknown + ledger.failures.length;
     const begun = settled() + (limit - settled()) / 10;
     const half = settled() + (limit - settled()) / 2;
-    const leader = await waitUntilWhole(cluster, observer, patienceMs);
+    const leader = await waitUntilWhole(cluster, observer, timeoutMs);
     const node = cluster.nodes[stage % cluster.nodes.length];
     const writers = Array.from({ length: Number(values.writers) }, (_, writer) =>
       write(clients[writer % clients.length], writer, ledger, limit),
@@ -172,7 +172,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
     cluster.start(node.id);
     await written;
   }
-  await waitUntilWhole(cluster, observer, patienceMs);
+  await waitUntilWhole(cluster, observer, timeoutMs);
 }
 
 async function main() {
@@ -182,10 +182,10 @@ async function main() {
   try {
     cluster.startAll();
     for (let count = 0; count < 4; count++) {
-      clients.push(await connect({ endpoints: cluster.endpoints, lazy: true, timeoutMs: patienceMs }));
+      clients.push(await connect({ endpoints: cluster.endpoints, lazy: true, timeoutMs }));
     }
     const [observer] = clients;
-    await waitUntilWhole(cluster, observer, patienceMs);
+    await waitUntilWhole(cluster, observer, timeoutMs);
     const firstRevision = (await agreement(observer)).nodes[0].revision;
     const ledger = new Ledger(Number(values.writes));
     const startedAt = performance.now();

@@ -139,10 +139,10 @@ describe('lock', () => {
 
   test('forwards signals and exits with the status of its command', async () => {
     const script = `trap 'echo told; exit 5' TERM; echo ready; while :; do sleep 0.1; done`;
-    const told = start('lock', 'told', ...inShell(script));
-    await untilPrints(told, /ready/);
-    told.child.kill('SIGTERM');
-    expect(await told.result).toMatchObject({ code: 5, stdout: 'ready\ntold\n' });
+    const reported = start('lock', 'told', ...inShell(script));
+    await untilPrints(reported, /ready/);
+    reported.child.kill('SIGTERM');
+    expect(await reported.result).toMatchObject({ code: 5, stdout: 'ready\ntold\n' });
 
     const holding = start('lock', 'told');
     await untilPrints(holding, /told/);

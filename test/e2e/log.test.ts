@@ -197,8 +197,8 @@ test('unauthenticated connections do not flood the log', async () => {
     .slice(before)
     .split('\n')
     .filter((line) => line.includes('"peerLinkClosed"'));
-  const told = closed.map((line) => (JSON.parse(line) as { omitted?: number }).omitted ?? 1);
-  expect(told.reduce((sum, count) => sum + count, 0)).toBe((rounds / 2) * 25);
+  const reported = closed.map((line) => (JSON.parse(line) as { omitted?: number }).omitted ?? 1);
+  expect(reported.reduce((sum, count) => sum + count, 0)).toBe((rounds / 2) * 25);
 });
 
 /** Sends data that is valid from neither a member nor a client, and waits for the connection to close. */

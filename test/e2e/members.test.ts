@@ -155,8 +155,8 @@ test('a cluster survives growth, replacement of every node, loss of a minority, 
 async function expectOtherCaRejected(cluster: ChangingCluster, address: string): Promise<void> {
   const server = await new TinyServer(0, { ...issued(caOf(), 'node/n1'), requestCert: true }).start();
   onCleanup(() => server.stop());
-  const [authority, directory] = [caOf(), temporaryDirectory()];
-  const [node, user] = [issued(authority, 'node/n4'), issued(authority, 'user/admin')];
+  const [ca, directory] = [caOf(), temporaryDirectory()];
+  const [node, user] = [issued(ca, 'node/n4'), issued(ca, 'user/admin')];
   const file = JSON.stringify({ name: 'shop', tls: { folder: directory }, members: [{ id: 'n4', address }] });
   const files = { 'ca.crt': node.ca, 'node-n4.crt': node.cert, 'node-n4.key': node.key, 'n4.json': file };
   for (const [name, text] of Object.entries(files))
@@ -181,7 +181,7 @@ test('an invalid change is rejected with advice and has no effect', async () => 
   const cluster = await ChangingCluster.begin(8);
   const other = await ChangingCluster.begin(1);
   const client = await connectTo(cluster.endpoints);
-  const [taken, isFree, nobody] = [cluster.endpoints[0] ?? '', cluster.newAddress(), cluster.newAddress()];
+  const [taken, isFree, unknown] = [cluster.endpoints[0] ?? '', cluster.newAddress(), cluster.newAddress()];
   const used = cluster.token();
   await cluster.join('n2', ['--token', used]);
   const { command } = await cluster.join('n3');
@@ -202,7 +202,7 @@ test('an invalid change is rejected with advice and has no effect', async () => 
     cluster.joinFlags(name, address, flags);
   const expired = cluster.token(1);
   const cases: [string, string, string[]][] = [
-    ['silent', `${nobody}: connect ECONNREFUSED`, join('n4', isFree, ['--join', nobody])],
+    ['silent', `${unknown}: connect ECONNREFUSED`, join('n4', isFree, ['--join', unknown])],
     ['name', 'choose another name (--node)', join('n1', isFree)],
     ['address', 'give the new node a different one (--address)', join('n4', taken)],
     ['used', 'the token was used by node n2', join('n4', isFree, ['--token', used])],

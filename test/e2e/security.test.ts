@@ -17,7 +17,7 @@ test('the commands of docs/operations/tls.md make a cluster with certificates', 
   const endpoints = ports.map((port) => `127.0.0.1:${port}`);
   writeFileSync(join(directory, 'cluster.json'), withEndpoints(blocksOf(page, 'json')[0] ?? '', endpoints));
   const environment: Record<string, string> = { KVORUM_ENDPOINTS: endpoints.join() };
-  const told: string[] = [];
+  const reported: string[] = [];
   for (const line of (blocksOf(page, 'sh')[0] ?? '').trim().split('\n')) {
     const [program, second, ...parts] = line.split(' ');
     if (program === 'export') {
@@ -31,10 +31,10 @@ test('the commands of docs/operations/tls.md make a cluster with certificates', 
     } else {
       const { code, stdout, stderr } = await runCommand(parts, { environment, cwd: directory });
       expect([line, code, stderr]).toEqual([line, 0, expect.anything()]);
-      told.push(stdout.trim());
+      reported.push(stdout.trim());
     }
   }
-  expect(told.at(-1)).toBe('hello');
+  expect(reported.at(-1)).toBe('hello');
   const principal = 'kvorum://shop/user/orders';
   expect((await runCommand(['status'], { environment })).stdout).toContain(
     `\nauthenticated as ${principal}\n`,

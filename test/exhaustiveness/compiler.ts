@@ -35,9 +35,9 @@ export function filesThatFail(root: string, additions: readonly Addition[]): Map
   const found = new Map<string, Set<string>>();
   for (const { file, messageText } of program.getSemanticDiagnostics()) {
     if (file === undefined) continue;
-    const words = ts.flattenDiagnosticMessageText(messageText, ' ');
+    const message = ts.flattenDiagnosticMessageText(messageText, ' ');
     for (const { marker } of additions) {
-      if (!new RegExp(`\\b${marker}\\b`).test(words)) continue;
+      if (!new RegExp(`\\b${marker}\\b`).test(message)) continue;
       const files = found.get(marker) ?? new Set();
       found.set(marker, files.add(file.fileName.slice(root.length)));
     }
@@ -70,5 +70,5 @@ function literalIn(node: ts.Node): ts.Node | undefined {
   return undefined;
 }
 
-const insert = (text: string, at: number, words: string): string =>
-  text.slice(0, at) + words + text.slice(at);
+const insert = (text: string, at: number, message: string): string =>
+  text.slice(0, at) + message + text.slice(at);

@@ -44,8 +44,8 @@ describeWithProgram('openssl', 'files from openssl', (openssl) => {
     ['Ed25519', 'genpkey -algorithm ed25519'],
   ])('serve a node and a client: %s', async (_name, generateKey) => {
     const cwd = makeDirectory();
-    const run = (words: string): string =>
-      execFileSync(openssl, words.split(' '), { cwd, stdio: 'pipe' }).toString();
+    const run = (message: string): string =>
+      execFileSync(openssl, message.split(' '), { cwd, stdio: 'pipe' }).toString();
     const read = (name: string): string => readFileSync(join(cwd, name), 'utf8');
     const issue = (name: string, signer: string, extensions: string): void => {
       writeFileSync(join(cwd, 'extensions'), extensions);

@@ -11,7 +11,7 @@ import { Browser } from './browser.js';
 import { describeWithProgram } from './programs.js';
 
 describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvorum-report-'));
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-report-'));
   let browser: Browser;
 
   beforeAll(async () => {
@@ -20,11 +20,11 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
 
   afterAll(async () => {
     await browser.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const page = (html: string): string => {
-    const path = join(folder, 'report.html');
+    const path = join(directory, 'report.html');
     writeFileSync(path, html);
     return pathToFileURL(path).href;
   };
@@ -80,13 +80,13 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     await view.evaluate(press('0'));
     expect(await view.evaluate(`document.querySelector('[data-show]').click(); ${settle}`)).not.toBe(whole);
     await view.evaluate(press('0'));
-    const told = await view.evaluate(`(() => {
+    const reported = await view.evaluate(`(() => {
       const canvas = document.getElementById('timeline'), box = canvas.getBoundingClientRect();
       const at = { clientX: box.left + 64 + (box.width - 72) * 2 / 9.1, clientY: box.top + 12 };
       canvas.dispatchEvent(new PointerEvent('pointermove', at));
       return document.getElementById('readout').textContent;
     })()`);
-    expect(told).toBe('fault 1, kill: SIGKILL to n1 (at 0:01.00, 2.0 s)');
+    expect(reported).toBe('fault 1, kill: SIGKILL to n1 (at 0:01.00, 2.0 s)');
   });
 
   test('names a fault and a term on the timeline only where the name fits', async () => {

@@ -19,10 +19,10 @@ test('a key history read resumes at its position and stops at a concurrent compa
   for (let i = 1; i <= 60; i++) bench.run(put('a', String(i)));
   bench.write();
   const waiting: (() => void)[] = [];
-  let told: unknown;
+  let reported: unknown;
   bench.machine.keyHistory(
     { key: 'a', revision: 0, limit: 1_000, bytesMax: 1_000_000 },
-    (error, page) => (told = error ?? page.changes.map(({ modRevision }) => modRevision)),
+    (error, page) => (reported = error ?? page.changes.map(({ modRevision }) => modRevision)),
     (goOn) => waiting.push(() => goOn(undefined)),
   );
   waiting.shift()?.();
@@ -31,7 +31,7 @@ test('a key history read resumes at its position and stops at a concurrent compa
   removeAll(bench);
   for (let goOn = waiting.shift(); goOn !== undefined; goOn = waiting.shift()) goOn();
   bench.store.drain();
-  expect(told).toEqual(Array.from({ length: 16 }, (_, i) => 60 - i));
+  expect(reported).toEqual(Array.from({ length: 16 }, (_, i) => 60 - i));
 });
 
 test.each([false, true])(
@@ -45,13 +45,13 @@ test.each([false, true])(
     bench.write();
     if (removes) removeAll(bench);
     const changesAfter = (sub: number): unknown => {
-      let told: unknown;
+      let reported: unknown;
       const query = { start: '', end: undefined, revision: 0, limit: 100, bytesMax: 1_000_000 };
       bench.machine.changes({ ...query, after: { revision: 5, sub } }, (error, page) => {
-        told = error ?? page.changes.map(({ key }) => key);
+        reported = error ?? page.changes.map(({ key }) => key);
       });
       bench.store.drain();
-      return told;
+      return reported;
     };
     expect(changesAfter(0)).toMatchObject({ code: 'COMPACTED' });
     expect(changesAfter(subMax)).toEqual(['a']);

@@ -281,9 +281,9 @@ describe('non-owners', () => {
       fc.property(fc.array(writeOf, { minLength: 5, maxLength: 40 }), (writes) => {
         const [alone, disturbed] = [new Bench(), new Bench()];
         for (const bench of [alone, disturbed]) bench.one(by(ada, put('a', '0'), 1));
-        for (const { isStranger, operation, sequence, acknowledged, stepMs, restarts } of writes) {
+        for (const { isStranger: isUnknown, operation, sequence, acknowledged, stepMs, restarts } of writes) {
           for (const bench of [alone, disturbed]) bench.nowMs += stepMs;
-          if (isStranger) {
+          if (isUnknown) {
             expect(disturbed.one(by(bob, operation, sequence, { acknowledged })).code).toBe('DENIED');
             refused++;
           } else {

@@ -14,9 +14,9 @@ describe('revision timestamps', () => {
     expect(moments.size).toBe(10);
     for (let wallTimeMs = 0; wallTimeMs < 12_000; wallTimeMs += 70) {
       const exact = Math.min(40, Math.floor(wallTimeMs / 250) + 1);
-      const told = moments.revisionAt(wallTimeMs, 40) ?? -1;
-      expect(told).toBeGreaterThanOrEqual(exact);
-      expect(told).toBeLessThan(exact + 4);
+      const reported = moments.revisionAt(wallTimeMs, 40) ?? -1;
+      expect(reported).toBeGreaterThanOrEqual(exact);
+      expect(reported).toBeLessThan(exact + 4);
     }
   });
 

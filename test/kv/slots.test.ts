@@ -33,8 +33,8 @@ const write = put('k', 'v');
 
 /** The claim that a client sends once it knows its session's slot. */
 function claimIn({ machine }: Bench, session: string): SlotClaim {
-  const told = defined(machine.slotOf(sessionId(session)), `the slot of ${session}`);
-  return claimOf(sessionId(session), told.slot, told);
+  const reported = defined(machine.slotOf(sessionId(session)), `the slot of ${session}`);
+  return claimOf(sessionId(session), reported.slot, reported);
 }
 
 function open(bench: Bench, session: string, principal?: string): SlotClaim {

@@ -268,9 +268,9 @@ describe('the writer rejects', () => {
         records.map(({ key, value }) => ({ key, value: Uint8Array.from([7, ...value.subarray(1)]) })),
       /unknown kind 7/,
     ],
-  ])('%s in history', (_name, change, words) => {
+  ])('%s in history', (_name, change, message) => {
     const error = refusedHistory(change);
-    expect(error.message).toMatch(words);
+    expect(error.message).toMatch(message);
     expect(error.code).toBe('PROTOCOL');
   });
 

@@ -254,16 +254,16 @@ describe('a table of the registry', () => {
     reader.beginHistory(taken.position);
     eachChunk(source, reader, () => true);
     reader.beginTables();
-    const folders: string[] = [];
+    const directories: string[] = [];
     let first = true;
     eachChunk(source, reader, (records) => {
-      for (const { key } of records) folders.push(key.slice(0, 2));
+      for (const { key } of records) directories.push(key.slice(0, 2));
       if (!first) expect(errorOf(() => taken.takeEnd([appliedOf(source)])).code).toBe('CORRUPT');
       first = false;
       writeTo(staging, taken.takeTables(records));
       return true;
     });
-    expect(folders.join('')).toBe('Q/Q/Q/S/S/S/S/S/');
+    expect(directories.join('')).toBe('Q/Q/Q/S/S/S/S/S/');
     writeTo(staging, taken.takeEnd([appliedOf(source)]).operations);
     const dump = (store: FakeStore): unknown =>
       [...store.records]

@@ -239,7 +239,7 @@ describe('steps of random transactions', () => {
       fc.property(transactions, fc.constantFrom(0, 1_000), (operations, bytesMax) => {
         const bench = new Bench();
         bench.run({ kind: 'grantLease', leaseId: 1, ttlMs: 1_000 });
-        const told: (() => void)[] = [];
+        const reported: (() => void)[] = [];
         const lastWrites = new Map<string, number>();
         let records = new Map<string, KeyRecord>();
         for (const operation of operations) {
@@ -258,13 +258,13 @@ describe('steps of random transactions', () => {
             expect(plain(resultsOf(bench, operation, outcome, bytesMax))).toEqual(plain(expected.results));
           };
           check();
-          told.push(check);
+          reported.push(check);
           for (const key of expected.written) lastWrites.set(key, bench.machine.revision);
           ({ records } = expected);
         }
         // Results read from history are unaffected by later writes.
         bench.write();
-        for (const check of told) check();
+        for (const check of reported) check();
       }),
       { numRuns: 400 },
     );

@@ -16,19 +16,19 @@ export function readSource(file: string): string {
 }
 
 export class MutantBuilds {
-  readonly folder: string;
+  readonly directory: string;
   /** The directory of the unmutated build. */
   readonly original: string;
 
   /** Copies `dist`, which must be up to date with `src`. */
   constructor() {
-    this.folder = mkdtempSync(join(tmpdir(), 'kvorum-mutants-'));
+    this.directory = mkdtempSync(join(tmpdir(), 'kvorum-mutants-'));
     process.on('exit', () => this.remove());
-    this.original = join(this.folder, 'original');
+    this.original = join(this.directory, 'original');
     mkdirSync(this.original);
     // Lets the copies resolve the same dependencies as the original.
-    symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'));
-    writeFileSync(join(this.folder, 'package.json'), '{ "type": "module" }\n');
+    symlinkSync(join(root, 'node_modules'), join(this.directory, 'node_modules'));
+    writeFileSync(join(this.directory, 'package.json'), '{ "type": "module" }\n');
     cpSync(join(root, 'dist'), this.original, {
       recursive: true,
       filter: (path) => !/\.(map|d\.ts)$/.test(path),
@@ -38,7 +38,7 @@ export class MutantBuilds {
   /** Builds the mutant and returns its directory. Throws `StaleMutantError`. */
   make(mutant: Mutant): string {
     const texts = applyMutant(mutant, readSource);
-    const directory = join(this.folder, mutant.id);
+    const directory = join(this.directory, mutant.id);
     cpSync(this.original, directory, { recursive: true });
     for (const [file, text] of texts) {
       const path = join(directory, file.replace(/\.ts$/, '.js'));
@@ -50,11 +50,11 @@ export class MutantBuilds {
 
   /** Deletes a mutant's build. */
   discard(mutant: Mutant): void {
-    rmSync(join(this.folder, mutant.id), { recursive: true, force: true });
+    rmSync(join(this.directory, mutant.id), { recursive: true, force: true });
   }
 
   remove(): void {
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 

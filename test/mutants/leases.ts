@@ -23,7 +23,7 @@ export const leaseMutants: readonly Mutant[] = [
       {
         file: keeper,
         find: 'for (const lease of alive) lease.onRenewed(sent);',
-        replace: 'for (const lease of alive) lease.onRenewed(this.#engine.moment());',
+        replace: 'for (const lease of alive) lease.onRenewed(this.#engine.readClocks());',
       },
     ],
   },

@@ -164,9 +164,9 @@ export const memberMutants: readonly Mutant[] = [
       // Repeating the change finds that the node is already a member, and only records its token.
       {
         file: 'server/members/member-changes.ts',
-        find: 'this.submit(change, { caller, requestId, answer });',
+        find: 'this.submit(change, { caller, requestId, respond });',
         replace:
-          'this.submit(change, { caller, requestId, answer: () => (this.propose(change), answer()) });',
+          'this.submit(change, { caller, requestId, respond: () => (this.propose(change), respond()) });',
       },
     ],
   },
@@ -176,8 +176,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/members/auto-promotion.ts',
-        find: 'newcomers.filter(({ nodeId }) => this.rounds.isReady(nodeId));',
-        replace: 'newcomers;',
+        find: 'learners.filter(({ nodeId }) => this.rounds.isReady(nodeId));',
+        replace: 'learners;',
       },
     ],
   },
@@ -191,8 +191,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/members/member-changes.ts',
-        find: 'if (hasAnswered && heardMs >= sinceMs)',
-        replace: 'if (heardMs >= sinceMs)',
+        find: 'if (hasResponded && lastContactMs >= sinceMs)',
+        replace: 'if (lastContactMs >= sinceMs)',
       },
     ],
   },

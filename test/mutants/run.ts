@@ -12,7 +12,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { hunt, type Hunted, killHunts } from './hunt.js';
+import { runMutant, type MutantResult, stopMutantRuns } from './runner.js';
 import { laterMutants, mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
@@ -22,8 +22,8 @@ const chosen = choose(values.only);
 const knownPath = new URL('known-seeds.json', import.meta.url);
 /** The killing seed of each mutant. */
 const known = JSON.parse(readFileSync(knownPath, 'utf8')) as Record<string, number>;
-const results: Hunted[] = [];
-const hunting = new Map<string, number>();
+const results: MutantResult[] = [];
+const running = new Map<string, number>();
 let interrupted = false;
 
 process.on('SIGINT', stop);
@@ -78,15 +78,15 @@ function number(text: string, option: string): number {
 
 async function work(): Promise<void> {
   for (let mutant = queue.shift(); mutant !== undefined && !interrupted; mutant = queue.shift()) {
-    hunting.set(mutant.id, 0);
-    const result = await hunt(mutant, {
-      workshop: builds,
+    running.set(mutant.id, 0);
+    const result = await runMutant(mutant, {
+      builds,
       firstSeed: number(values.first, 'first'),
       seedsMax: number(values.seeds, 'seeds'),
       knownSeed: values.anew ? undefined : known[mutant.id],
-      onProgress: ({ id }, seeds) => hunting.set(id, seeds),
+      onProgress: ({ id }, seeds) => running.set(id, seeds),
     });
-    hunting.delete(mutant.id);
+    running.delete(mutant.id);
     if (interrupted) return;
     results.push(result);
     if (!values.json) clear(`${rowOf(result).join('  ')}\n`);
@@ -95,11 +95,11 @@ async function work(): Promise<void> {
 
 function stop(): void {
   interrupted = true;
-  killHunts();
+  stopMutantRuns();
 }
 
 function show(): void {
-  const now = [...hunting].map(([id, seeds]) => (seeds === 0 ? id : `${id} (${seeds} seeds)`)).join(', ');
+  const now = [...running].map(([id, seeds]) => (seeds === 0 ? id : `${id} (${seeds} seeds)`)).join(', ');
   const line = `${results.length} of ${chosen.length} mutants, now ${now}`;
   process.stderr.write(process.stderr.isTTY ? `\r\u001b[2K${line}` : `${line}\n`);
 }
@@ -108,10 +108,10 @@ function clear(text: string): void {
   process.stderr.write(process.stderr.isTTY ? `\r\u001b[2K${text}` : text);
 }
 
-function rowOf({ id, name, verdict, seed, test, seeds, violation, seconds }: Hunted): string[] {
-  const words = verdict === 'killed' ? verdict : verdict.toUpperCase();
+function rowOf({ id, name, verdict, seed, test, seeds, violation, seconds }: MutantResult): string[] {
+  const message = verdict === 'killed' ? verdict : verdict.toUpperCase();
   const by = test ?? (seed === undefined ? '' : `seed ${seed}`);
-  return [id, name, words, seconds.toFixed(1), String(seeds || ''), by, violation ?? ''];
+  return [id, name, message, seconds.toFixed(1), String(seeds || ''), by, violation ?? ''];
 }
 
 function report(): void {
@@ -134,8 +134,8 @@ function report(): void {
   } else {
     const head = ['id', 'what is wrong', 'verdict', 'seconds', 'seeds', 'by', 'promise broken'];
     for (const line of alignColumns([head, ...results.map(rowOf)], [3, 4])) console.log(line);
-    for (const { id, verdict, words } of results) {
-      if (verdict !== 'killed' && words !== undefined) console.log(`${id} is ${verdict}: ${words}`);
+    for (const { id, verdict, message } of results) {
+      if (verdict !== 'killed' && message !== undefined) console.log(`${id} is ${verdict}: ${message}`);
     }
     for (const { id, name, feature } of laterMutants) console.log(`${id} comes with ${feature}: ${name}`);
     if (unsoundSeeds.length > 0) {

@@ -6,7 +6,7 @@ import type { KillingTest } from './mutant.js';
 
 /** `missing`: no test of this name ran. */
 export type TestOutcome =
-  { readonly kind: 'passed' | 'missing' } | { readonly kind: 'failed'; readonly words: string };
+  { readonly kind: 'passed' | 'missing' } | { readonly kind: 'failed'; readonly message: string };
 
 /** The fields of Vitest's report that are used. */
 interface Report {
@@ -35,7 +35,7 @@ export async function runTest({ file, name }: KillingTest, mutant?: string): Pro
   const { testResults } = JSON.parse(output || '{ "testResults": [] }') as Report;
   const results = testResults.flatMap(({ assertionResults }) => assertionResults);
   const failure = results.find(({ status }) => status === 'failed');
-  if (failure !== undefined) return { kind: 'failed', words: failure.failureMessages[0] ?? '' };
+  if (failure !== undefined) return { kind: 'failed', message: failure.failureMessages[0] ?? '' };
   return { kind: results.some(({ status }) => status === 'passed') ? 'passed' : 'missing' };
 }
 

@@ -69,7 +69,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W3',
     name: 'a history page read for one watcher is delivered to others from its start',
-    edits: [{ file: hub, find: 'let at = batch.indexAfter(progress.place);', replace: 'let at = 0;' }],
+    edits: [{ file: hub, find: 'let at = batch.indexAfter(progress.position);', replace: 'let at = 0;' }],
   },
   {
     id: 'W4',

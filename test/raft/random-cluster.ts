@@ -194,8 +194,8 @@ class RandomRun {
     const { cluster } = this;
     cluster.now += milliseconds;
     for (const raft of cluster.running) {
-      const isTold = !this.late.has(raft.nodeId) && !this.prng.chance(0.1);
-      if (raft.deadlineMs <= cluster.now && isTold) this.input(raft.nodeId, { kind: 'timeout' });
+      const isNotified = !this.late.has(raft.nodeId) && !this.prng.chance(0.1);
+      if (raft.deadlineMs <= cluster.now && isNotified) this.input(raft.nodeId, { kind: 'timeout' });
     }
   }
 

@@ -50,8 +50,8 @@ class ScenarioRunner {
     if (isProse) return block;
     this.lines = [];
     for (const line of commands.split('\n')) {
-      const words = line.split('#')[0]?.trim().split(/\s+/) ?? [];
-      const [command, ...rest] = words;
+      const message = line.split('#')[0]?.trim().split(/\s+/) ?? [];
+      const [command, ...rest] = message;
       if (command === undefined || command === '') continue;
       try {
         this.run(command, rest);
@@ -72,24 +72,24 @@ class ScenarioRunner {
     return this.current;
   }
 
-  private run(command: string, words: string[]): void {
-    const [first = '', second = ''] = words;
+  private run(command: string, message: string[]): void {
+    const [first = '', second = ''] = message;
     const actions: Record<string, () => void> = {
-      log: () => this.presetLog(words),
-      cluster: () => this.start(words),
+      log: () => this.presetLog(message),
+      cluster: () => this.start(message),
       disks: () => (this.cluster.slowDisks = first === 'slow'),
       timeout: () => this.cluster.timeout(first),
       wait: () => (this.cluster.now += Number(first)),
       pass: () => this.cluster.pass(Number(first)),
-      propose: () => this.cluster.propose(first, ...words.slice(1)),
+      propose: () => this.cluster.propose(first, ...message.slice(1)),
       read: () => this.cluster.step(first, { kind: 'readIndex', requestId: Number(second) }),
       transfer: () =>
         this.input(first, { kind: 'transferLeadership', ...(second === '' ? {} : { to: second }) }),
       down: () => this.input(first, { kind: 'peerDown', peer: second }),
       up: () => this.input(first, { kind: 'peerUp', peer: second }),
-      deliver: () => this.onMessages(words, (position) => this.cluster.deliver(position)),
-      duplicate: () => this.onMessages(words, (position) => this.cluster.deliver(position, { keep: true })),
-      drop: () => this.onMessages(words, (position) => this.cluster.network.splice(position, 1)),
+      deliver: () => this.onMessages(message, (position) => this.cluster.deliver(position)),
+      duplicate: () => this.onMessages(message, (position) => this.cluster.deliver(position, { keep: true })),
+      drop: () => this.onMessages(message, (position) => this.cluster.network.splice(position, 1)),
       persist: () => this.persist(first, second === 'all' ? Infinity : Number(second || 1)),
       apply: () => this.cluster.apply(first),
       fetch: () => this.cluster.answerRead(first),
@@ -97,10 +97,10 @@ class ScenarioRunner {
       snapshots: () => (this.cluster.slowSendings = first === 'slow'),
       snapshot: () => this.snapshot(first, second === 'lost'),
       damage: () => this.cluster.corrupt(first, { keepsStore: second === 'store' }),
-      hello: () => words.slice(1).forEach((peer) => this.cluster.hello(first, peer)),
+      hello: () => message.slice(1).forEach((peer) => this.cluster.hello(first, peer)),
       recover: () => this.recover(first),
       catchup: () => this.cluster.catchUp(first, Number(second)),
-      cut: () => words.forEach((link) => this.cuts.add(link)),
+      cut: () => message.forEach((link) => this.cuts.add(link)),
       isolate: () => this.isolate(first),
       heal: () => this.cuts.clear(),
       crash: () => this.cluster.crash(first),
@@ -116,8 +116,8 @@ class ScenarioRunner {
     action();
   }
 
-  private presetLog(words: string[]): void {
-    const [nodeId = '', ...rest] = words;
+  private presetLog(message: string[]): void {
+    const [nodeId = '', ...rest] = message;
     const terms: Term[] = [];
     let currentTerm = 0;
     let commitIndex = 0;
@@ -132,14 +132,14 @@ class ScenarioRunner {
     this.presets[nodeId] = { terms, currentTerm: termLeast, commitIndex, baseIndex };
   }
 
-  private start(words: string[]): void {
+  private start(message: string[]): void {
     const voters: NodeId[] = [];
     const learners: NodeId[] = [];
     const config: Record<string, number> = {};
-    for (let position = 0; position < words.length; position++) {
-      const word = words[position] as string;
+    for (let position = 0; position < message.length; position++) {
+      const word = message[position] as string;
       const [key = '', value] = word.split('=');
-      if (word === 'learner') learners.push(words[++position] as string);
+      if (word === 'learner') learners.push(message[++position] as string);
       else if (value === undefined) voters.push(word);
       else config[key] = Number(value);
     }
@@ -190,10 +190,10 @@ class ScenarioRunner {
 
   private trace({ nodeId, raft }: VirtualMember, input: VirtualInput, output: Output): void {
     if (raft === undefined) return;
-    const standing = `${raft.role} in term ${raft.currentTerm}`;
+    const state = `${raft.role} in term ${raft.currentTerm}`;
     const lines = outputLines(output);
-    if (standing !== this.standings.get(nodeId)) lines.unshift(`is ${standing}`);
-    this.standings.set(nodeId, standing);
+    if (state !== this.standings.get(nodeId)) lines.unshift(`is ${state}`);
+    this.standings.set(nodeId, state);
     if (this.isQuiet || (input.kind === 'applied' && lines.length === 0)) return;
     this.lines.push(`${nodeId} ${inputText(input)}`, ...lines.map((line) => `  ${line}`));
   }

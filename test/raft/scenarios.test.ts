@@ -4,12 +4,12 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { runScenario } from './scenario-runner.js';
 
-const folder = new URL('./scenarios/', import.meta.url);
-const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
+const directory = new URL('./scenarios/', import.meta.url);
+const files = readdirSync(directory).filter((name) => name.endsWith('.txt'));
 
 describe('scenario', () => {
   it.each(files)('%s', async (name) => {
-    const path = new URL(name, folder).pathname;
+    const path = new URL(name, directory).pathname;
     await expect(runScenario(readFileSync(path, 'utf8'))).toMatchFileSnapshot(path);
   });
 });

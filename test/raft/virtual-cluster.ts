@@ -115,8 +115,8 @@ export class VirtualCluster {
     this.checker.notePreset(applied);
     disk.truncatePrefix(applied.length);
     const member = { nodeId, disk, raft: undefined, applied, toApply: [], toRead: [], reads: new Map() };
-    const standing = { isCatchingUp: false, recovering: undefined, catchUpRead: undefined };
-    this.members.set(nodeId, { ...member, ...standing, lastOutput: undefined });
+    const state = { isCatchingUp: false, recovering: undefined, catchUpRead: undefined };
+    this.members.set(nodeId, { ...member, ...state, lastOutput: undefined });
     this.restart(nodeId);
   }
 

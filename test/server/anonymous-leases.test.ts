@@ -26,19 +26,19 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-function newFolder(): string {
+function newDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-anonymous-'));
   closers.push(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
 
 test('anonymous leases are revoked with their keys, and those of users stay', async () => {
-  const directory = newFolder();
+  const directory = newDirectory();
   const certs = join(directory, 'certs');
   mkdirSync(certs);
-  const authority = caOf();
-  const { cert, key } = issued(authority, 'node/n1', { hosts: ['127.0.0.1'] });
-  const files = { 'ca.crt': authority.pem, 'node-n1.crt': cert, 'node-n1.key': key };
+  const ca = caOf();
+  const { cert, key } = issued(ca, 'node/n1', { hosts: ['127.0.0.1'] });
+  const files = { 'ca.crt': ca.pem, 'node-n1.crt': cert, 'node-n1.key': key };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(certs, name), text);
   const [port = 0] = await freePorts(1);
   const endpoints = [`127.0.0.1:${port}`];
@@ -49,8 +49,8 @@ test('anonymous leases are revoked with their keys, and those of users stay', as
     return startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
   };
   const before = await start('none');
-  const tls = issued(authority, 'user/orders');
-  for (const [name, proof] of Object.entries({ orders: tls, anybody: { ca: authority.pem } })) {
+  const tls = issued(ca, 'user/orders');
+  for (const [name, proof] of Object.entries({ orders: tls, anybody: { ca: ca.pem } })) {
     await using client = await connect({ endpoints, tls: proof, timeoutMs: waitTimeoutMs });
     await client.put(name, 'here', { lease: await client.grantLease({ ttlMs: 3_600_000 }) });
   }
@@ -78,13 +78,13 @@ function bench(directory: string, areLetIn: boolean, facts: { level?: number; ro
   const table = new LeaseTable();
   for (const id of [1, 2, 3]) table.grant(id, 1_000, 0, id === 2 ? 'kvorum://shop/user/orders' : undefined);
   const asked: string[] = [];
-  const told: NodeEvent[] = [];
+  const reported: NodeEvent[] = [];
   let look = (): void => undefined;
   const stateMachine = { formatLevel: level, appliedTerm: 3, clusterTimeMs: 5 };
   const leases = new AnonymousLeases({
     entropy: systemEntropy,
     timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
-    report: (event: NodeEvent) => void told.push(event),
+    report: (event: NodeEvent) => void reported.push(event),
     disk: new NodeDisk(directory),
     node: {
       raft: { leaderId: 'n1', role, currentTerm: 3 },
@@ -99,11 +99,11 @@ function bench(directory: string, areLetIn: boolean, facts: { level?: number; ro
     },
     areLetIn,
   } as unknown as AnonymousLeasesOptions);
-  return { told, asked, table, look: () => look(), leases };
+  return { told: reported, asked, table, look: () => look(), leases };
 }
 
 test('the log warns in advance, and the leases are revoked once', () => {
-  const directory = newFolder();
+  const directory = newDirectory();
   const open = bench(directory, true);
   open.look();
   open.leases.warnBeforeRestart();
@@ -124,7 +124,7 @@ test('the log warns in advance, and the leases are revoked once', () => {
 });
 
 test('no lease is revoked if certificates were always required, or if leases have no owners yet', () => {
-  const directory = newFolder();
+  const directory = newDirectory();
   const always = bench(directory, false);
   always.look();
   expect([always.told, always.asked]).toEqual([[], []]);
@@ -133,5 +133,5 @@ test('no lease is revoked if certificates were always required, or if leases hav
   early.look();
   const raised = bench(directory, false);
   raised.look();
-  expect([early, raised].flatMap(({ told, asked }) => [...told, ...asked])).toEqual([]);
+  expect([early, raised].flatMap(({ told: reported, asked }) => [...reported, ...asked])).toEqual([]);
 });

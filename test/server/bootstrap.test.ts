@@ -32,8 +32,8 @@ const formation: BootstrapRecord = {
 const secret = new ClusterSecret(new Uint8Array(32).fill(7));
 const joined = { kind: 'join', membership: { formation, secret } };
 
-function frameOf(told: BootstrapRecord, formatLevel: number): PeerBootstrap {
-  const bytes = encodeBootstrap(told);
+function frameOf(reported: BootstrapRecord, formatLevel: number): PeerBootstrap {
+  const bytes = encodeBootstrap(reported);
   return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel, echoes: [] };
 }
 
@@ -102,8 +102,8 @@ describe('first start', () => {
   test('a node that is too old for the cluster does not join it', () => {
     const raised = frameOf(formation, 2);
     const formedSo = frameOf({ ...formation, formatLevel: 2 }, 1);
-    for (const told of [raised, formedSo]) {
-      const step = forming('n2').receiveMembership('n3', told);
+    for (const reported of [raised, formedSo]) {
+      const step = forming('n2').receiveMembership('n3', reported);
       expect(step).toMatchObject({ kind: 'stop', error: { code: 'FORMAT' } });
       const message =
         'node n2 supports format levels up to 1, but the store of node n3 is at level 2: upgrade node n2';
@@ -127,8 +127,8 @@ describe('first start', () => {
   test('every node joins the cluster that a bootstrapped node reports', () => {
     const step = forming('n2').receiveMembership('n3', frameOf(formation, 1));
     expect(step).toMatchObject({ kind: 'join', membership: { formation } });
-    const told = step.kind === 'join' ? step.membership.secret : expect.unreachable();
-    expect(told.forRecord()).toBe(secret.forRecord());
+    const reported = step.kind === 'join' ? step.membership.secret : expect.unreachable();
+    expect(reported.forRecord()).toBe(secret.forRecord());
   });
 
   test('a wiped member stops instead of voting under its old identity', () => {
@@ -233,8 +233,8 @@ describe('identity', () => {
       'IDENTITY',
       /differ/,
     ],
-  ] as const)('rejects %s', (_name, known, greeting, code, message) => {
-    const rejection = checkPeer(own('n1'), known, greeting);
+  ] as const)('rejects %s', (_name, known, hello, code, message) => {
+    const rejection = checkPeer(own('n1'), known, hello);
     expect(rejection?.code).toBe(code);
     expect(rejection?.message).toMatch(message);
     // The rejection is sent without authentication.
@@ -253,23 +253,23 @@ describe('identity', () => {
 
   test('in a restored cluster, only the restoring node permanently rejects a node that may be about to join', () => {
     const restored = { ...formation, members: formation.members.slice(0, 1), earlierIds: ['b'.repeat(32)] };
-    const judge = (asked: string, view: ClusterView): string | undefined => {
+    const check = (asked: string, view: ClusterView): string | undefined => {
       view.follow(view.firstConfiguration(restored, undefined), 0);
       const rejection = checkPeer(own(view.nodeId), restored, hello(asked, { to: view.nodeId }), view);
       return rejection && (fatalErrorOf(rejection) === undefined ? 'goes on trying' : 'stops');
     };
     const first = viewOf('n1');
     first.admit(['n2', 'n3']);
-    expect(judge('n3', first)).toBeUndefined();
-    expect(judge('n9', first)).toBe('stops');
-    expect(judge('n3', viewOf('n2'))).toBe('goes on trying');
-    expect(judge('n9', viewOf('n2'))).toBe('stops');
+    expect(check('n3', first)).toBeUndefined();
+    expect(check('n9', first)).toBe('stops');
+    expect(check('n3', viewOf('n2'))).toBe('goes on trying');
+    expect(check('n9', viewOf('n2'))).toBe('stops');
   });
 
   test('a node that the bootstrap left out reports that', () => {
-    const told = { nodeId: 'n2', formatLevel: 1 };
-    const left = checkBootstrap({ ...own('n1'), nodeId: 'n4' }, formation, told);
+    const reported = { nodeId: 'n2', formatLevel: 1 };
+    const left = checkBootstrap({ ...own('n1'), nodeId: 'n4' }, formation, reported);
     expect(left?.message).toMatch(/bootstrapped without node n4/);
-    expect(checkBootstrap(own('n1'), formation, told)).toBeUndefined();
+    expect(checkBootstrap(own('n1'), formation, reported)).toBeUndefined();
   });
 });

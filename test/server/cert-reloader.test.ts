@@ -23,9 +23,9 @@ import { caOf, issued } from '../certificates/helpers.js';
 import { makeCa } from '../certificates/pki.js';
 
 const dayMs = 86_400_000;
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(() => {
-  for (const directory of folders.splice(0)) rmSync(directory, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
 /**
@@ -44,7 +44,7 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   leave: (days: number) => void;
 } {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-own-'));
-  folders.push(directory);
+  directories.push(directory);
   const certs = join(directory, 'certs');
   mkdirSync(certs);
   const { ca, cert, key } = issued(
@@ -59,7 +59,7 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   }
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
   const load = (): ReturnType<typeof loadTlsPolicy> => loadTlsPolicy(tls, 'n1', Date.now(), undefined);
-  const told: NodeEvent['kind'][] = [];
+  const reported: NodeEvent['kind'][] = [];
   let look = (): void => undefined;
   let used = 0;
   let wallMs = Date.now();
@@ -67,7 +67,7 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const options = {
     clock: { ...systemClock, wallMs: () => wallMs },
     timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
-    report: ({ kind }: NodeEvent) => void told.push(kind),
+    report: ({ kind }: NodeEvent) => void reported.push(kind),
     load,
     loadDenied: () => loadDenied(tls, 'n1'),
     version: () => versionOf(tls, 'n1'),
@@ -84,59 +84,61 @@ function watched(meanwhile = (_certs: string): void => undefined): {
     wallMs += own.leftMs - days * dayMs;
     look();
   };
-  return { leave, certs, told, used: () => used, denied, look: () => look(), own };
+  return { leave, certs, told: reported, used: () => used, denied, look: () => look(), own };
 }
 
 test('inaccessible files change nothing, and are reported once', () => {
-  const { certs, told, look } = watched();
+  const { certs, told: reported, look } = watched();
   look();
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   // As if the directory's owner had changed.
   renameSync(certs, `${certs}.old`);
   symlinkSync(certs, certs);
   look();
   look();
-  expect(told).toEqual(['certificatesRefused']);
+  expect(reported).toEqual(['certificatesRefused']);
   rmSync(certs);
   renameSync(`${certs}.old`, certs);
   look();
-  expect(told).toEqual(['certificatesRefused', 'certificatesRead']);
+  expect(reported).toEqual(['certificatesRefused', 'certificatesRead']);
 });
 
 test('a half-written file is not used by any part of the node', () => {
-  const { certs, told, used, look } = watched();
+  const { certs, told: reported, used, look } = watched();
   appendFileSync(join(certs, 'node-n1.crt'), '-----BEGIN CERTIFICATE-----\nMIIBxT');
   look();
-  expect(told).toEqual(['certificatesRefused']);
+  expect(reported).toEqual(['certificatesRefused']);
   expect(used()).toBe(0);
 });
 
 test('a change during startup is picked up', () => {
-  const { told, look } = watched((certs) => writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'));
+  const { told: reported, look } = watched((certs) =>
+    writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'),
+  );
   look();
-  expect(told).toEqual(['certificatesRead']);
+  expect(reported).toEqual(['certificatesRead']);
 });
 
 test('an unreadable deny list is not treated as empty', () => {
-  const { certs, told, used, look } = watched();
+  const { certs, told: reported, used, look } = watched();
   writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost');
   look();
   rmSync(join(certs, 'denied'));
   symlinkSync('nowhere', join(certs, 'denied'));
   look();
-  expect(told).toEqual(['certificatesRead', 'certificatesRefused']);
+  expect(reported).toEqual(['certificatesRead', 'certificatesRefused']);
   expect(used()).toBe(1);
 });
 
 test('the deny list takes effect even if other files are broken, and no extra client is admitted', () => {
-  const { certs, told, denied, look } = watched();
+  const { certs, told: reported, denied, look } = watched();
   const [first, second] = ['kvorum://shop/user/first', 'kvorum://shop/user/second'];
   writeFileSync(join(certs, 'denied'), first);
   look();
   writeFileSync(join(certs, 'node-n1.key'), 'no key');
   writeFileSync(join(certs, 'denied'), second);
   look();
-  expect(told).toEqual(['certificatesRead', 'certificatesRefused']);
+  expect(reported).toEqual(['certificatesRead', 'certificatesRefused']);
   expect(denied).toEqual([first, second]);
   writeFileSync(join(certs, 'denied'), 'nobody');
   look();
@@ -165,7 +167,7 @@ test('the trusted CAs have distinct labels in the metrics', () => {
 });
 
 test('the log warns once at 30, 7 and 1 days before expiry, and the status during the last week', () => {
-  const { told, own, leave } = watched();
+  const { told: reported, own, leave } = watched();
   const ends = (days: string): string => `the certificate of this node expires in ${days} days`;
   for (const [days, isWarned, trouble] of [
     [30.1, false, ''],
@@ -177,10 +179,14 @@ test('the log warns once at 30, 7 and 1 days before expiry, and the status durin
     [-0.1, false, 'the certificate of this node has expired: run kvorum cert renew'],
   ] as const) {
     leave(days);
-    expect([days, told.splice(0), own.trouble]).toEqual([days, isWarned ? ['certificateEnds'] : [], trouble]);
+    expect([days, reported.splice(0), own.trouble]).toEqual([
+      days,
+      isWarned ? ['certificateEnds'] : [],
+      trouble,
+    ]);
   }
   // The warnings restart after a reload.
   own.read();
   leave(30);
-  expect(told).toEqual(['certificatesRead', 'certificateEnds']);
+  expect(reported).toEqual(['certificatesRead', 'certificateEnds']);
 });

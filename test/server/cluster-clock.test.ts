@@ -57,9 +57,9 @@ describe('cluster time', () => {
     cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
     hear(40);
     hear(100);
-    const heardMs = clock.now;
+    const lastContactMs = clock.now;
     clock.now += 5_000;
-    cluster.advance(heardMs);
+    cluster.advance(lastContactMs);
     expect(cluster.timeMs).toBe(700);
     cluster.startLeading();
     expect(cluster.stamp().clusterTimeMs).toBe(840);

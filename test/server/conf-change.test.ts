@@ -31,7 +31,7 @@ const three = of(member('n1'), member('n2'), member('n3'));
 
 const around = (...silent: readonly string[]): LeaderView => ({
   wallMs: 1_000,
-  isHeard: (nodeId) => !silent.includes(nodeId),
+  isReachable: (nodeId) => !silent.includes(nodeId),
   isCatchingUp: () => false,
   addressOf: (nodeId) => (/^n[1-3]$/.test(nodeId) ? `${nodeId}:1` : undefined),
 });

@@ -199,8 +199,8 @@ describe('log output caused by unauthenticated connections', () => {
     expect(bytes / minutes).toBeLessThan(20_000);
     // The total count is preserved.
     log.close();
-    const told = lines.map((line) => (JSON.parse(line) as { omitted?: number }).omitted ?? 1);
+    const reported = lines.map((line) => (JSON.parse(line) as { omitted?: number }).omitted ?? 1);
     const all = 60 * minutes * 100 * Object.keys(worst).length;
-    expect(told.reduce((sum, count) => sum + count, 0)).toBe(all);
+    expect(reported.reduce((sum, count) => sum + count, 0)).toBe(all);
   });
 });

@@ -17,7 +17,7 @@ test.each([
 ])(
   'spares count as free, and are removed long before the disk is low: %j',
   ({ free, spares, isScarce, isLow }) => {
-    const told: boolean[] = [];
+    const reported: boolean[] = [];
     const env = {
       clock: { nowMs: () => 0 },
       disk: {
@@ -29,11 +29,11 @@ test.each([
       isOverQuota: false,
       logBytes: 0,
       spareBytes: spares * segmentBytes,
-      setSpaceLow: (scarce: boolean) => void told.push(scarce),
+      setSpaceLow: (scarce: boolean) => void reported.push(scarce),
     };
     const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
     space.check();
-    expect(told).toEqual([isScarce]);
+    expect(reported).toEqual([isScarce]);
     expect(space.claimTransferAttempt()).toBe(isLow);
   },
 );

@@ -21,7 +21,7 @@ function world() {
     progress: () => [{ peer: 'n2', roundTripMs: state.roundTripMs }],
   };
   const events: NodeEvent[] = [];
-  const told: string[] = [];
+  const reported: string[] = [];
   const raft = { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000, diskHungMs: 5_000 };
   const context = {
     env: { clock: { nowMs: () => state.now }, report: (event: NodeEvent) => events.push(event) },
@@ -37,9 +37,9 @@ function world() {
     },
     raft: state,
   } as unknown as HealthMonitorContext;
-  const monitor = new HealthMonitor(context, (message) => told.push(message));
+  const monitor = new HealthMonitor(context, (message) => reported.push(message));
   const kinds = (): string[] => events.splice(0).map(({ kind }) => kind);
-  return { state, events, told, vigil: monitor, kinds };
+  return { state, events, told: reported, vigil: monitor, kinds };
 }
 
 describe('the health monitor', () => {
@@ -129,7 +129,7 @@ describe('the health monitor', () => {
   });
 
   test('explains a missing leader after an election timeout, and again when the reasons change', () => {
-    const { state, vigil: monitor, events, told } = world();
+    const { state, vigil: monitor, events, told: reported } = world();
     state.leaderId = undefined;
     state.answers.set('n2', 'logBehind');
     state.down.add('n3');
@@ -141,15 +141,15 @@ describe('the health monitor', () => {
     monitor.check();
     const reasons = 'n2 rejects the vote (its log is more up to date), n3 is not connected';
     expect(events).toEqual([{ kind: 'noLeader', forMs: 2_000, reasons }]);
-    expect(told).toEqual([reasons]);
+    expect(reported).toEqual([reasons]);
     expect(monitor.trouble).toBe(`no leader: ${reasons}`);
     state.now += 60_000;
     monitor.check();
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
     state.down.clear();
     state.diskBusySinceMs = state.now - 3_000;
     monitor.check();
-    expect(told[1]).toMatch(/^a sync of this node's disk has taken 3000 ms so far, n2 rejects the vote/);
+    expect(reported[1]).toMatch(/^a sync of this node's disk has taken 3000 ms so far, n2 rejects the vote/);
   });
 });
 

@@ -116,39 +116,39 @@ function world() {
     node.apply(command({ kind: 'put', key: 'big', value }, sequence));
   }
   node.apply(command(put('small', 'v'), 5));
-  const door = new ClientsWorld({ requestsMax: 32_768 }, (caller, frame) =>
+  const listener = new ClientsWorld({ requestsMax: 32_768 }, (caller, frame) =>
     node.requests.receive(caller, frame),
   );
-  door.connect(1);
-  door.connect(2);
+  listener.connect(1);
+  listener.connect(2);
   // The hostile client does not read, so its send buffer never drains.
-  door.stuck.add(1);
+  listener.stuck.add(1);
   const turn = (): void => {
-    door.runDeferred();
+    listener.runDeferred();
     node.turn();
-    door.turn();
+    listener.turn();
   };
-  return { node, door, turn };
+  return { node, door: listener, turn };
 }
 
 describe('thousands of frames in one message', () => {
   for (const [kind, frameOf] of Object.entries(frames)) {
     test(`of the kind ${kind} cost the node little, and others nothing`, () => {
-      const { node, door, turn } = world();
+      const { node, door: listener, turn } = world();
       let requestId = 0;
       for (let message = 0; message < messages; message++) {
-        door.say(1, ...Array.from({ length: perMessage }, () => frameOf(++requestId)));
+        listener.say(1, ...Array.from({ length: perMessage }, () => frameOf(++requestId)));
       }
-      door.say(2, { kind: 'get', requestId: 1, ...read, revision: 0, key: 'small' });
+      listener.say(2, { kind: 'get', requestId: 1, ...read, revision: 0, key: 'small' });
       const { bytesRead } = node.store;
       let turns = 0;
-      for (; door.take(2).every(({ kind: answer }) => answer !== 'got'); turns++) {
+      for (; listener.take(2).every(({ kind: answer }) => answer !== 'got'); turns++) {
         expect(turns).toBeLessThan(5);
         turn();
       }
       for (let more = 0; more < 100; more++) turn();
       // Buffered responses are bounded too: a few large ones, and small ones for the rest.
-      expect(door.buffered.get(1) ?? 0).toBeLessThan(8 * mebibyte);
+      expect(listener.buffered.get(1) ?? 0).toBeLessThan(8 * mebibyte);
       // Four run at once, each passing three newer versions. A count returns no values, so it continues in
       // pieces.
       const isLong = kind === 'count';

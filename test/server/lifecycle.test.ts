@@ -175,11 +175,11 @@ describe('a node that stops during a snapshot install and the cleanup after a re
     const bench = new Bench();
     writeCorruptionMarker(bench.pair.world.disk, { what: 'log', name: 'wal', message: 'bad' });
     bench.open();
-    expect(bench.life.standing.kind).toBe('recovering');
+    expect(bench.life.state.kind).toBe('recovering');
     bench.stores.holdsLists = true;
     bench.answer('n2');
     bench.answer('n3');
-    expect(bench.life.standing.kind).toBe('running');
+    expect(bench.life.state.kind).toBe('running');
     expect(bench.stores.lists).toHaveLength(1);
     return bench;
   }
@@ -197,7 +197,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
     expect(bench.settled).toBe(0);
     release(bench.stores.lists);
     bench.run();
-    expect(bench.life.standing.current.store).toBe('db-2');
+    expect(bench.life.state.current.store).toBe('db-2');
     expect(bench.settled).toBe(1);
     bench.close();
   });
@@ -205,7 +205,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
   it('waits for the cleanup if the install finishes first', () => {
     const bench = repaired();
     bench.sendSnapshot(90, 8);
-    expect(bench.life.standing.current.store).toBe('db-2');
+    expect(bench.life.state.current.store).toBe('db-2');
     const [ofRepair, ofInstall] = bench.stores.lists.splice(0);
     ofInstall?.();
     bench.run();
@@ -225,7 +225,7 @@ it('a member dials the members of a snapshot at their current addresses', () => 
   const moved = members.map((member) => ({ ...member, address: `${member.nodeId}:9`, isMoved: true }));
   const payload = new Uint8Array(encodeMembers({ ...others, members: moved }));
   bench.sendSnapshot(90, 8, undefined, { index: 80, payload });
-  expect(bench.life.standing.current.store).toBe('db-2');
+  expect(bench.life.state.current.store).toBe('db-2');
   expect(bench.dialed.map(({ address }) => address)).toEqual(['n2:9', 'n3:9']);
   bench.close();
 });
@@ -250,10 +250,10 @@ describe('a member whose log has a term that no peer accepts', () => {
   it('repairs the log from the others, and continues in their highest term', () => {
     const bench = new Bench(thisSoftware, StorageBench.fresh(1, undefined, termMax + 1));
     bench.open();
-    expect(bench.life.standing.kind).toBe('recovering');
+    expect(bench.life.state.kind).toBe('recovering');
     bench.answer('n2');
     bench.answer('n3');
-    expect(bench.life.standing.kind).toBe('running');
+    expect(bench.life.state.kind).toBe('running');
     expect(bench.life.running?.replica.raft.currentTerm).toBe(7);
     bench.close();
   });
@@ -322,11 +322,11 @@ describe('a full disk', () => {
     bench.answer('n2');
     bench.answer('n3');
     world.advance(25_000);
-    expect(bench.life.standing.kind).toBe('recovering');
+    expect(bench.life.state.kind).toBe('recovering');
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
     world.advance(10_000);
-    expect(bench.life.standing.kind).toBe('running');
-    expect(bench.life.standing.current).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
+    expect(bench.life.state.kind).toBe('running');
+    expect(bench.life.state.current).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -338,7 +338,7 @@ describe('a full disk', () => {
     const { world } = bench.pair;
     const replica = bench.life.running?.replica;
     bench.sendSnapshot(90, 8, () => (world.disk.capacityBytes = 0));
-    expect(bench.life.standing.current.store).toBe('db');
+    expect(bench.life.state.current.store).toBe('db');
     expect(replica?.isHalted).toBe(false);
     expect(bench.life.running?.replica).toBe(replica);
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -354,7 +354,7 @@ describe('a full disk', () => {
     expect(bench.sent.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
     world.advance(10_000);
     bench.sendSnapshot(90, 8);
-    expect(bench.life.standing.current.store).toBe('db-2');
+    expect(bench.life.state.current.store).toBe('db-2');
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -371,7 +371,7 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(older);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
-    expect(bench.life.standing.kind).toBe('opening');
+    expect(bench.life.state.kind).toBe('opening');
     expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
     expect([...bench.stores.contents.keys()]).toEqual(['db']);
   });
@@ -416,7 +416,7 @@ describe('a node whose software is below the level of the cluster', () => {
   it('does not start on a log with entries of a higher level, and marks nothing as corrupt', () => {
     const bench = new Bench(older, StorageBench.fresh(1, raise));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
-    expect(bench.life.standing.kind).toBe('opening');
+    expect(bench.life.state.kind).toBe('opening');
     expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
     const upgraded = new Bench(newer, bench.pair);
     upgraded.open();
@@ -465,7 +465,7 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.open();
     const { replica } = bench.life.running ?? expect.unreachable();
     // The test store represents one that has not applied it.
-    expect(storeOf(bench.life.standing)?.stateMachine.formatLevel).toBe(1);
+    expect(storeOf(bench.life.state)?.stateMachine.formatLevel).toBe(1);
     replica.receive({ kind: 'timeoutNow', from: 'n2', to: 'n1', term: 4 });
     bench.run();
     const { currentTerm: term } = replica.raft;

@@ -16,7 +16,7 @@ interface Facts {
   /**
    * When the followers last responded. The current time is 60,000 ms, and the election timeout is 1,000 ms.
    */
-  readonly heardMs: number;
+  readonly lastContactMs: number;
   readonly pinned: number | undefined;
 }
 
@@ -28,11 +28,11 @@ const quiet: Facts = {
   bytes: 0,
   sealed: 0,
   matches: [],
-  heardMs: 60_000,
+  lastContactMs: 60_000,
   pinned: undefined,
 };
 
-const followerAt = (matchIndex: number, heardMs: number): PeerProgress => ({
+const followerAt = (matchIndex: number, lastContactMs: number): PeerProgress => ({
   peer: 'n2',
   mode: 'replicate',
   matchIndex,
@@ -41,8 +41,8 @@ const followerAt = (matchIndex: number, heardMs: number): PeerProgress => ({
   resetCount: 0,
   inFlightMessages: 0,
   inFlightBytes: 0,
-  heardMs,
-  hasAnswered: true,
+  lastContactMs,
+  hasResponded: true,
 });
 
 /** Where a log with limits of 100 entries and 1,000 bytes is truncated, or `undefined` if it is not. */
@@ -60,7 +60,7 @@ function cut(change: Partial<Facts>): { index: number | undefined; kept: number 
       baseIndex: facts.base,
       lastIndex: facts.last,
       appliedIndex: facts.applied,
-      progress: () => facts.matches.map((matchIndex) => followerAt(matchIndex, facts.heardMs)),
+      progress: () => facts.matches.map((matchIndex) => followerAt(matchIndex, facts.lastContactMs)),
     },
     wal: {
       logBytes: facts.bytes,
@@ -123,8 +123,8 @@ describe('live followers hold back truncation', () => {
   });
 
   test('unless they have been silent for an election timeout', () => {
-    expect(cut({ ...followed, matches: [1_090], heardMs: 59_000 }).index).toBe(1_090);
-    expect(cut({ ...followed, matches: [1_090], heardMs: 58_999 }).index).toBe(1_100);
+    expect(cut({ ...followed, matches: [1_090], lastContactMs: 59_000 }).index).toBe(1_090);
+    expect(cut({ ...followed, matches: [1_090], lastContactMs: 58_999 }).index).toBe(1_100);
   });
 
   test('up to twice the limits', () => {

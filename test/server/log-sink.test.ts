@@ -57,10 +57,10 @@ interface Bench {
 function bench(): Bench {
   const time = new VirtualTime();
   const pipe = new Pipe();
-  const told: number[] = [];
+  const reported: number[] = [];
   const { clock, timers } = time;
-  const sink = new LogSink({ output: pipe, clock, timers, onRoom: (lines) => void told.push(lines) });
-  return { sink, pipe, time, told };
+  const sink = new LogSink({ output: pipe, clock, timers, onDrain: (lines) => void reported.push(lines) });
+  return { sink, pipe, time, told: reported };
 }
 
 const lineOf = (i: number): string => `line ${i} ${'x'.repeat(90)}\n`;
@@ -104,7 +104,7 @@ describe('the log sink', () => {
   });
 
   test('drops lines while the output is blocked, and reports how many afterwards', () => {
-    const { sink, pipe, time, told } = bench();
+    const { sink, pipe, time, told: reported } = bench();
     pipe.room = 0;
     const count = 20_000;
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
@@ -114,10 +114,10 @@ describe('the log sink', () => {
     time.run(1_000);
     expect(pipe.writes - writes).toBeLessThanOrEqual(20);
     const lost = sink.lostLines;
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     pipe.room = Infinity;
     time.run(50);
-    expect(told).toEqual([lost]);
+    expect(reported).toEqual([lost]);
     expect(pipe.text.split('\n').length - 1).toBe(count - lost);
     expect(pipe.text.startsWith(lineOf(0))).toBe(true);
     // The same a second time.
@@ -125,7 +125,7 @@ describe('the log sink', () => {
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
     pipe.room = Infinity;
     time.run(50);
-    expect(told).toEqual([lost, sink.lostLines - lost]);
+    expect(reported).toEqual([lost, sink.lostLines - lost]);
   });
 
   test('reserves extra buffer space for errors', () => {
@@ -145,7 +145,7 @@ describe('the log sink', () => {
   });
 
   test('drops lines that cannot be written, and tries again with later ones', () => {
-    const { sink, pipe, time, told } = bench();
+    const { sink, pipe, time, told: reported } = bench();
     pipe.failure = 'ENOSPC';
     sink.write(lineOf(1));
     sink.write(lineOf(2));
@@ -153,7 +153,7 @@ describe('the log sink', () => {
     pipe.failure = undefined;
     time.run(50);
     expect(pipe.text).toBe(lineOf(2));
-    expect(told).toEqual([1]);
+    expect(reported).toEqual([1]);
   });
 
   test('waits a limited time for its reader on close', async () => {

@@ -45,8 +45,8 @@ class World {
         peer,
         matchIndex: this.raft.lastIndex,
         appliedIndex: this.raft.appliedIndex,
-        hasAnswered: true,
-        heardMs: this.nowMs,
+        hasResponded: true,
+        lastContactMs: this.nowMs,
         ...this.progressOf.get(peer),
       })),
   };
@@ -217,7 +217,7 @@ describe('a voter change', () => {
   test('counts on neither a recovering member nor one that has just died', () => {
     const world = new World('abcde');
     world.catchingUp.add('b');
-    world.progressOf.set('c', { heardMs: world.nowMs - 500 });
+    world.progressOf.set('c', { lastContactMs: world.nowMs - 500 });
     world.request(changeOf('remove', 'e'));
     expect(world.answers).toMatchObject([{ code: 'OVERLOADED' }]);
     expect(world.voters).toHaveLength(5);
@@ -226,7 +226,7 @@ describe('a voter change', () => {
   test('is the only change that needs votes: a node can join while one member recovers and another is lost', () => {
     const world = new World();
     world.catchingUp.add('b');
-    world.progressOf.set('c', { heardMs: -Infinity });
+    world.progressOf.set('c', { lastContactMs: -Infinity });
     world.request(world.introduce('d', { replaces: 'c' }));
     world.apply();
     expect(world.answers).toMatchObject([{ kind: 'joined' }]);
@@ -239,7 +239,7 @@ describe('a voter change', () => {
     const world = new World();
     world.request(world.introduce('d', { isLearner: true }));
     world.apply();
-    world.progressOf.set(silent, { hasAnswered: false, heardMs: world.nowMs });
+    world.progressOf.set(silent, { hasResponded: false, lastContactMs: world.nowMs });
     world.request(changeOf(change, nodeId));
     world.nowMs += 2_001;
     world.request(changeOf(change, nodeId));

@@ -19,7 +19,7 @@ import { caOf, issued, validity } from '../certificates/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
 /** The metrics of a node built from the given parts. */
-function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?: Listeners): Metrics {
+function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?: Listeners): Metrics {
   const gauges = {
     connections: { client: 3, peerDialed: 2, peerAccepted: 1 },
     pendingWrites: 0,
@@ -34,17 +34,17 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?:
     formatLevel: 1,
     formatLevelMax: 1,
   });
-  const snapshotFigures = { bytesSent: 0, bytesReceived: 0 };
-  const memoryFigures = {
+  const snapshotStats = { bytesSent: 0, bytesReceived: 0 };
+  const memoryStats = {
     budgetBytes: 9,
     bytesMax: { keys: 5, groups: 4 },
     usedBytes: { keys: 2, groups: 1 },
   };
-  const node = { events: new EventCounts(), snapshotFigures, memoryFigures, gauges, status, ...parts };
+  const node = { events: new EventCounts(), snapshotStats, memoryStats, gauges, status, ...parts };
   const { clock, timers } = time;
   return new Metrics({
     node: node as unknown as ServerNode,
-    entrance: entrance ?? { isOpen: false, certificates: undefined },
+    listeners: listeners ?? { isOpen: false, certificates: undefined },
     clock,
     timers,
     version: '1.2.3',
@@ -69,7 +69,7 @@ describe('the metrics', () => {
 
   it('show snapshot bytes sent and received, and whether the node is catching up', async () => {
     let state = 'running';
-    const snapshotFigures = { bytesSent: 300, bytesReceived: 40 };
+    const snapshotStats = { bytesSent: 300, bytesReceived: 40 };
     const events = new EventCounts();
     const staged = { store: 'db1', index: 9, term: 2 };
     for (const index of [8, 9]) {
@@ -79,7 +79,7 @@ describe('the metrics', () => {
     events.count({ kind: 'snapshotInstalled', ...staged });
     const status = (): object => ({ state, logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 });
     const time = new VirtualTime();
-    const figures = metricsOf({ events, snapshotFigures, status }, time);
+    const figures = metricsOf({ events, snapshotStats, status }, time);
     const expected = [
       'kvorum_is_catching_up 0',
       'kvorum_snapshots_sent_total 2',
@@ -90,7 +90,7 @@ describe('the metrics', () => {
     expect(linesOf(await figures.text())).toEqual(expected);
     // The values are sampled, not accumulated, so a scrape a second later gives the same.
     state = 'catchingUp';
-    snapshotFigures.bytesSent = 900;
+    snapshotStats.bytesSent = 900;
     expect(linesOf(await figures.text())).toEqual(expected);
     time.run(1_000);
     const later = ['kvorum_is_catching_up 1', 'kvorum_snapshots_bytes_total{direction="sent"} 900'];
@@ -127,8 +127,8 @@ describe('the metrics for alerts', () => {
       commitIndex: 0,
       role: 'leader',
       progress: () => [
-        { peer: 'n2', matchIndex: raft.lastIndex, heardMs: time.nowMs, roundTripMs: 12 },
-        { peer: 'n3', matchIndex: 40, heardMs: time.nowMs - 250 },
+        { peer: 'n2', matchIndex: raft.lastIndex, lastContactMs: time.nowMs, roundTripMs: 12 },
+        { peer: 'n3', matchIndex: 40, lastContactMs: time.nowMs - 250 },
       ],
     };
     const figures = metricsOf({ raft, stateMachine: { appliedIndex: 97, sizeOf: () => 5 } }, time);
@@ -221,7 +221,7 @@ describe('the metrics for alerts', () => {
 
 describe('the Prometheus output', () => {
   it('passes the linter', async () => {
-    const raft = { lastIndex: 1, progress: () => [{ peer: 'n2', matchIndex: 1, heardMs: 0 }] };
+    const raft = { lastIndex: 1, progress: () => [{ peer: 'n2', matchIndex: 1, lastContactMs: 0 }] };
     const text = await metricsOf({
       raft,
       stateMachine: { sizeOf: () => 1 },
@@ -292,26 +292,26 @@ describe('a member that catches up', () => {
 
 describe('the authentication metrics', () => {
   const dayMs = 86_400_000;
-  const authority = caOf();
-  const own = issued(authority, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
+  const ca = caOf();
+  const own = issued(ca, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
 
   /** Never listens. `clients` is `undefined` without TLS. */
-  function entranceAt(listen: string, clients: 'required' | 'none' | undefined): Listeners {
+  function listenersAt(listen: string, clients: 'required' | 'none' | undefined): Listeners {
     const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
     const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
     const credentials = new Credentials(texts, Date.now());
     const rules = { cluster: 'shop', names: new Map<string, string>(), denied: new Set<string>() };
     const tls = clients && { ...rules, folder: '/nowhere', clients };
-    const entrance = new Listeners(
+    const listeners = new Listeners(
       { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
       tls && { policy: { credentials, rules, clients: tls.clients }, version: versionOf(tls, 'n1') },
       { limits: {}, report: () => undefined, routes: () => ({}) },
     );
-    onTestFinished(() => entrance.close());
-    return entrance;
+    onTestFinished(() => listeners.close());
+    return listeners;
   }
 
-  const textOf = (entrance: Listeners): Promise<string> => metricsOf({}, undefined, 0, entrance).text();
+  const textOf = (listeners: Listeners): Promise<string> => metricsOf({}, undefined, 0, listeners).text();
 
   it.each([
     ['0.0.0.0:7401', undefined, 1],
@@ -321,22 +321,22 @@ describe('the authentication metrics', () => {
   ] as const)(
     'show, like the status, whether access is unauthenticated: at %s, clients %s',
     async (at, clients, open) => {
-      const entrance = entranceAt(at, clients);
-      expect(await textOf(entrance)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
-      expect(entrance.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
+      const listeners = listenersAt(at, clients);
+      expect(await textOf(listeners)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
+      expect(listeners.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
     },
   );
 
   it('show when the node certificate and each CA expire', async () => {
-    const daysOf = async (entrance: Listeners): Promise<unknown[]> => {
-      const found = (await textOf(entrance)).matchAll(/^kvorum_certificate_left_seconds.*"(\w+)"} (.*)$/gm);
+    const daysOf = async (listeners: Listeners): Promise<unknown[]> => {
+      const found = (await textOf(listeners)).matchAll(/^kvorum_certificate_left_seconds.*"(\w+)"} (.*)$/gm);
       return [...found].map(([, label, seconds]) => [label, Math.round((Number(seconds) * 1_000) / dayMs)]);
     };
     const days = [
       ['node', 10],
-      [fingerprintOf(authority.certificate), 30],
+      [fingerprintOf(ca.certificate), 30],
     ];
-    expect(await daysOf(entranceAt('127.0.0.1:7401', 'required'))).toEqual(days);
-    expect(await daysOf(entranceAt('127.0.0.1:7401', undefined))).toEqual([]);
+    expect(await daysOf(listenersAt('127.0.0.1:7401', 'required'))).toEqual(days);
+    expect(await daysOf(listenersAt('127.0.0.1:7401', undefined))).toEqual([]);
   });
 });

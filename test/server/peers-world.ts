@@ -169,10 +169,10 @@ export class Bench {
     this.peers.dialed(link, side.nodeId);
     const dialer = this.hello(link);
     const acceptor = helloOf(side, 'n1', nonceOf(100 + link));
-    const greeting = handshakeOf(side, dialer, acceptor);
-    this.receive(link, { ...acceptor, proof: firstProof(side, greeting) });
+    const hello = handshakeOf(side, dialer, acceptor);
+    this.receive(link, { ...acceptor, proof: firstProof(side, hello) });
     const proof = this.take(link).at(-1);
     expect(proof?.kind).toBe('proof');
-    this.receive(link, proofOf(side, 'acceptor', greeting));
+    this.receive(link, proofOf(side, 'acceptor', hello));
   }
 }

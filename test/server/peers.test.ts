@@ -22,7 +22,7 @@ import { Bench, cursor, emptySide, formation, memberSide, nonceOf, secret } from
 const claims = (letter: string, catchingUp = false): MemberIdentity => {
   return memberSide('n2', { incarnation: letter.repeat(32), catchingUp });
 };
-const isTold = (value: unknown): string[] => {
+const isNotified = (value: unknown): string[] => {
   const text = JSON.stringify(value, (_key, item: unknown) =>
     item instanceof Uint8Array ? Buffer.from(item).toString('hex') : item,
   );
@@ -52,34 +52,34 @@ describe('two members authenticate', () => {
 
   test('by HMAC-SHA256, keyed with the secret', () => {
     const side = memberSide('n2');
-    const greeting = handshakeOf(side, helloOf(side, 'n1', nonceOf(1)), helloOf(side, 'n2', nonceOf(2)));
-    const input = authTranscript('acceptor', greeting, undefined);
+    const hello = handshakeOf(side, helloOf(side, 'n1', nonceOf(1)), helloOf(side, 'n2', nonceOf(2)));
+    const input = authTranscript('acceptor', hello, undefined);
     const expected = createHmac('sha256', secret.forMember()).update(input).digest();
-    expect(Buffer.from(firstProof(side, greeting))).toEqual(expected);
+    expect(Buffer.from(firstProof(side, hello))).toEqual(expected);
   });
 
   test('and a proof depends on the side, both hellos, both identities and the claim', () => {
     const side = memberSide('n2');
     const dialer = helloOf(side, 'n1', nonceOf(1));
     const acceptor = helloOf(memberSide('n1'), 'n2', nonceOf(2));
-    const greeting = handshakeOf(side, dialer, acceptor);
+    const hello = handshakeOf(side, dialer, acceptor);
     const { claim } = side;
     const all = [
-      authTranscript('dialer', greeting, claim),
-      authTranscript('acceptor', greeting, claim),
-      authTranscript('acceptor', greeting, undefined),
-      authTranscript('dialer', { ...greeting, clusterId: 'd' }, claim),
-      authTranscript('dialer', { ...greeting, dialerInstanceId: 'd' }, claim),
-      authTranscript('dialer', { ...greeting, acceptorInstanceId: 'd' }, claim),
-      authTranscript('dialer', { ...greeting, dialer: { ...dialer, nonce: nonceOf(3) } }, claim),
-      authTranscript('dialer', { ...greeting, acceptor: { ...acceptor, nonce: nonceOf(3) } }, claim),
-      authTranscript('dialer', { ...greeting, dialer: { ...dialer, nodeId: 'n3' } }, claim),
-      authTranscript('dialer', { ...greeting, acceptor: { ...acceptor, nodeId: 'n3' } }, claim),
-      authTranscript('dialer', { ...greeting, dialer: { ...dialer, protocolMax: 99 } }, claim),
-      authTranscript('dialer', greeting, { ...claim, incarnation: 'f'.repeat(32) }),
-      authTranscript('dialer', greeting, { ...claim, currentTerm: 6 }),
-      authTranscript('dialer', greeting, { ...claim, formatLevel: 2 }),
-      authTranscript('dialer', greeting, { ...claim, catchingUp: true }),
+      authTranscript('dialer', hello, claim),
+      authTranscript('acceptor', hello, claim),
+      authTranscript('acceptor', hello, undefined),
+      authTranscript('dialer', { ...hello, clusterId: 'd' }, claim),
+      authTranscript('dialer', { ...hello, dialerInstanceId: 'd' }, claim),
+      authTranscript('dialer', { ...hello, acceptorInstanceId: 'd' }, claim),
+      authTranscript('dialer', { ...hello, dialer: { ...dialer, nonce: nonceOf(3) } }, claim),
+      authTranscript('dialer', { ...hello, acceptor: { ...acceptor, nonce: nonceOf(3) } }, claim),
+      authTranscript('dialer', { ...hello, dialer: { ...dialer, nodeId: 'n3' } }, claim),
+      authTranscript('dialer', { ...hello, acceptor: { ...acceptor, nodeId: 'n3' } }, claim),
+      authTranscript('dialer', { ...hello, dialer: { ...dialer, protocolMax: 99 } }, claim),
+      authTranscript('dialer', hello, { ...claim, incarnation: 'f'.repeat(32) }),
+      authTranscript('dialer', hello, { ...claim, currentTerm: 6 }),
+      authTranscript('dialer', hello, { ...claim, formatLevel: 2 }),
+      authTranscript('dialer', hello, { ...claim, catchingUp: true }),
     ].map((bytes) => Buffer.from(bytes).toString('hex'));
     expect(new Set(all).size).toBe(all.length);
   });
@@ -107,11 +107,11 @@ describe('an unauthenticated peer', () => {
     const hello = helloOf(stranger, 'n1', nonceOf(100));
     bench.receive(1, hello);
     const frames = bench.take(1);
-    expect(isTold(frames)).toEqual([]);
+    expect(isNotified(frames)).toEqual([]);
     const answer = frames[0]?.kind === 'hello' ? frames[0] : expect.unreachable();
     bench.receive(1, proofOf(stranger, 'dialer', handshakeOf(stranger, hello, answer)));
     expect(bench.closed).toEqual([1]);
-    expect(isTold([bench.sent, bench.reasons])).toEqual([]);
+    expect(isNotified([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.heard).toEqual([]);
   });
 
@@ -120,11 +120,11 @@ describe('an unauthenticated peer', () => {
     bench.peers.dialed(1, 'n2');
     const dialer = bench.hello(1);
     const acceptor = helloOf(stranger, 'n1', nonceOf(100));
-    const greeting = handshakeOf(stranger, dialer, acceptor);
-    bench.receive(1, { ...acceptor, proof: firstProof(stranger, greeting) });
+    const hello = handshakeOf(stranger, dialer, acceptor);
+    bench.receive(1, { ...acceptor, proof: firstProof(stranger, hello) });
     expect(bench.sent).toEqual([]);
     expect(bench.closed).toEqual([1]);
-    expect(isTold([dialer, bench.reasons])).toEqual([]);
+    expect(isNotified([dialer, bench.reasons])).toEqual([]);
     expect(bench.up).toEqual([]);
   });
 
@@ -203,7 +203,7 @@ describe('an unauthenticated peer', () => {
     bench.peers.accepted(2);
     bench.receive(2, helloOf(memberSide('n9'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['refusal', 'refusal']);
-    expect(isTold([bench.sent, bench.reasons])).toEqual([]);
+    expect(isNotified([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.closed).toEqual([1, 2]);
   });
 });
@@ -397,12 +397,12 @@ describe('a node without a cluster', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
-    expect(isTold([bench.take(1), bench.reasons])).toEqual([]);
+    expect(isNotified([bench.take(1), bench.reasons])).toEqual([]);
     bench.peers.dialed(2, 'n2');
     bench.receive(2, helloOf(empty, 'n1', nonceOf(101)));
-    const told = bench.take(2).at(-1);
-    expect(told).toMatchObject({ kind: 'formation' });
-    expect(told?.kind === 'formation' && [...(told.echoes[0] ?? [])]).toEqual([...nonceOf(100)]);
+    const reported = bench.take(2).at(-1);
+    expect(reported).toMatchObject({ kind: 'formation' });
+    expect(reported?.kind === 'formation' && [...(reported.echoes[0] ?? [])]).toEqual([...nonceOf(100)]);
   });
 
   test('accepts a bootstrap record only if it echoes its nonce', () => {

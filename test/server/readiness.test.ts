@@ -30,15 +30,15 @@ function world() {
   } as unknown as ReadinessContext & ReadBarrierContext;
   const readBarrier = new ReadBarrier(context, 0);
   const readiness = new Readiness(context, readBarrier);
-  const told: (string | undefined)[] = [];
+  const reported: (string | undefined)[] = [];
   return {
     state,
     asked,
     timers,
     readiness,
     readBarrier,
-    told,
-    ask: () => readiness.check((reason) => told.push(reason)),
+    told: reported,
+    ask: () => readiness.check((reason) => reported.push(reason)),
     confirm: (readIndex: number) => readBarrier.confirm([{ requestId: asked.at(-1) ?? 0, readIndex }]),
     pass: (ms: number) => {
       state.now += ms;
@@ -49,47 +49,47 @@ function world() {
 
 describe('a node is ready', () => {
   test('when a round is confirmed and applied, and concurrent checks share the round', () => {
-    const { ask, asked, confirm, told, timers } = world();
+    const { ask, asked, confirm, told: reported, timers } = world();
     ask();
     ask();
-    expect([asked.length, told]).toEqual([1, []]);
+    expect([asked.length, reported]).toEqual([1, []]);
     confirm(5);
-    expect(told).toEqual([undefined, undefined]);
+    expect(reported).toEqual([undefined, undefined]);
     expect(timers.size).toBe(0);
   });
 
   test('for an election timeout after the round began, and then needs a new round', () => {
-    const { ask, asked, confirm, told, pass } = world();
+    const { ask, asked, confirm, told: reported, pass } = world();
     ask();
     confirm(5);
     pass(windowMs);
     ask();
-    expect([asked.length, told]).toEqual([1, [undefined, undefined]]);
+    expect([asked.length, reported]).toEqual([1, [undefined, undefined]]);
     pass(1);
     ask();
-    expect([asked.length, told.length]).toEqual([2, 2]);
+    expect([asked.length, reported.length]).toEqual([2, 2]);
   });
 
   test('only when the confirmed index is applied locally', () => {
-    const { ask, confirm, told, state, readBarrier } = world();
+    const { ask, confirm, told: reported, state, readBarrier } = world();
     ask();
     confirm(9);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     state.appliedIndex = 8;
     readBarrier.reached(8);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     state.appliedIndex = 9;
     readBarrier.reached(9);
-    expect(told).toEqual([undefined]);
+    expect(reported).toEqual([undefined]);
   });
 });
 
 describe('a node is not ready', () => {
   test('without a leader, and reports that immediately', () => {
-    const { ask, told, state, asked } = world();
+    const { ask, told: reported, state, asked } = world();
     state.leaderId = undefined;
     ask();
-    expect(told).toEqual(['no leader is known']);
+    expect(reported).toEqual(['no leader is known']);
     expect(asked).toEqual([]);
   });
 
@@ -106,40 +106,40 @@ describe('a node is not ready', () => {
   });
 
   test('when apply lags far behind the commit index, even with a fresh round', () => {
-    const { ask, told, state, confirm } = world();
+    const { ask, told: reported, state, confirm } = world();
     ask();
     confirm(5);
     state.commitIndex = 5_000;
     ask();
-    expect(told[1]).toMatch(/4995 committed entries are not applied/);
+    expect(reported[1]).toMatch(/4995 committed entries are not applied/);
   });
 
   test('on the basis of a round that took too long, so another round decides', () => {
-    const { ask, asked, told, state, readiness, pass, confirm } = world();
+    const { ask, asked, told: reported, state, readiness, pass, confirm } = world();
     ask();
     pass(windowMs / 2);
     ask();
     // The first check has timed out. The second still waits when the old round is confirmed.
     pass(windowMs / 2 + 1);
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
     confirm(state.appliedIndex);
-    expect([asked.length, told.length]).toEqual([2, 1]);
+    expect([asked.length, reported.length]).toEqual([2, 1]);
     confirm(state.appliedIndex);
-    expect(told[1]).toBeUndefined();
+    expect(reported[1]).toBeUndefined();
     readiness.halt();
   });
 
   test('while leadership changes during its rounds, or when it stops', () => {
-    const { ask, asked, told, confirm, readiness, readBarrier } = world();
+    const { ask, asked, told: reported, confirm, readiness, readBarrier } = world();
     ask();
     readBarrier.fail(asked);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     readBarrier.check();
     expect(asked.length).toBe(2);
     confirm(5);
-    expect(told).toEqual([undefined]);
+    expect(reported).toEqual([undefined]);
     readiness.halt();
     ask();
-    expect(told[1]).toMatch(/stopping/);
+    expect(reported[1]).toMatch(/stopping/);
   });
 });

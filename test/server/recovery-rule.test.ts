@@ -174,15 +174,15 @@ describe('catching up', () => {
     const view: View = { leaderId: undefined, appliedIndex: 0, durableIndex: 0 };
     const asked: number[] = [];
     let over = 0;
-    let told = 0;
+    let reported = 0;
     const step = (input: LoopInput): undefined => {
       if (input.kind === 'readIndex') asked.push(input.requestId);
       // The core may be notified only after the fact is durable.
-      else if (input.kind === 'caughtUp' && over === 1) told++;
+      else if (input.kind === 'caughtUp' && over === 1) reported++;
       else expect.unreachable(input.kind);
     };
     const catchUp = new RepairGate({ raft: view, loop: { step } }, 100, () => over++);
-    return { view, asked, catchUp, isOver: () => over === 1 && told === 1 };
+    return { view, asked, catchUp, isOver: () => over === 1 && reported === 1 };
   }
 
   test('ends when the commit index of a leader is applied and durable locally', () => {

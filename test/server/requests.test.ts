@@ -61,7 +61,7 @@ test('a conflict at revision 0 returns no entry, whatever was written since', ()
 
 test('the session slot is returned with an applied write, to clients that support it and lack it', () => {
   const { requests } = world(() => undefined);
-  const told = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionHeader): unknown => {
+  const reported = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionHeader): unknown => {
     const caller = Object.assign(new FakeCaller(), { knowsSlots });
     const write = writeOf(caller, 2, 'key');
     const command = { ...write.command, session: session ?? write.command.session };
@@ -69,10 +69,10 @@ test('the session slot is returned with an applied write, to clients that suppor
     const answer = caller.answers[0] ?? expect.unreachable('no answer');
     return 'sessionSlot' in answer ? answer.sessionSlot : 'nothing';
   };
-  expect([told(true, 'OK'), told(true, 'CONFLICT')]).toEqual([sessionSlot, sessionSlot]);
-  expect([told(false, 'OK'), told(true, 'DENIED')]).toEqual(['nothing', 'nothing']);
+  expect([reported(true, 'OK'), reported(true, 'CONFLICT')]).toEqual([sessionSlot, sessionSlot]);
+  expect([reported(false, 'OK'), reported(true, 'DENIED')]).toEqual(['nothing', 'nothing']);
   const bySlot = { ...sessionSlot, firstIdWord: 1, secondIdWord: 2, sequence: 2, acknowledgedThrough: 0 };
-  expect(told(true, 'OK', bySlot)).toBe('nothing');
+  expect(reported(true, 'OK', bySlot)).toBe('nothing');
 });
 
 test('a client supports session slots if its hello says so', () => {

@@ -217,22 +217,22 @@ describe('an offer', () => {
 describe('a disk that is nearly full', () => {
   test('rejects offers and chunks, and the transfer resumes once there is space', () => {
     const stage = new Stage();
-    stage.target.hasRoom = false;
+    stage.target.hasSpace = false;
     stage.offer();
     expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
     expect(stage.target.receiver.begun).toBe(0);
-    stage.target.hasRoom = true;
+    stage.target.hasSpace = true;
     stage.begin();
     const history = stage.history();
     stage.chunk('history', history.slice(0, 10));
     stage.run(50);
     expect(stage.answers.at(-1)).toMatchObject({ state: 'written' });
-    stage.target.hasRoom = false;
+    stage.target.hasSpace = false;
     stage.chunk('history', history.slice(10));
     stage.run(50);
     const refused = { sequence: 2, state: 'refused', message: 'the disk is nearly full' };
     expect(stage.answers.at(-1)).toMatchObject(refused);
-    stage.target.hasRoom = true;
+    stage.target.hasSpace = true;
     stage.begin();
     const last = history[9]?.key ?? '';
     expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...positionOf(last) });

@@ -189,7 +189,7 @@ export class Machine {
   sender: SnapshotSender;
   receiver: SnapshotReceiver;
   isNeeded = true;
-  hasRoom = true;
+  hasSpace = true;
   matchIndex = 0;
   stagingNumber = 2;
   /** The number of views that the sender has opened. */
@@ -337,7 +337,7 @@ export class Machine {
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
-      hasSpace: () => this.hasRoom,
+      hasSpace: () => this.hasSpace,
       stagingName: () => this.stagingName,
       isNeeded: () => this.isNeeded,
       send,

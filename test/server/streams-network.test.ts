@@ -185,14 +185,14 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     client.delayMs = 1_000_000;
     client.read('slow', 1_000, 100_000);
     streams.until(() => client.numbers.length === 100, 'what the credit allows');
-    const askedMs = streams.nowMs;
+    const requestedMs = streams.nowMs;
     client.say({ kind: 'ping', requestId: 2 }, { kind: 'status', requestId: 3, timeoutMs: 1_000 });
     streams.until(() => client.others.length >= 2, 'the answers');
     expect(client.others.map(({ kind }) => kind).filter((kind) => kind !== 'leader')).toEqual([
       'pong',
       'status',
     ]);
-    expect(streams.nowMs - askedMs).toBeLessThan(100);
+    expect(streams.nowMs - requestedMs).toBeLessThan(100);
     expect(client.numbers).toHaveLength(100);
   });
 

@@ -36,7 +36,7 @@ interface TlsCluster {
 }
 
 /** `isSecure` enables TLS from the first start. The certificate files and `config` exist either way. */
-async function startCluster(authority: TestCa, isSecure = true, settings = {}): Promise<TlsCluster> {
+async function startCluster(ca: TestCa, isSecure = true, settings = {}): Promise<TlsCluster> {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
   closers.push(() => rmSync(directory, { recursive: true, force: true }));
   const certs = join(directory, 'certs');
@@ -49,8 +49,8 @@ async function startCluster(authority: TestCa, isSecure = true, settings = {}): 
     write(`node-${id}.key`, key);
     write(`node-${id}.crt`, cert);
   };
-  write('ca.crt', authority.pem);
-  for (const id of ids) give(id, issued(authority, `node/${id}`));
+  write('ca.crt', ca.pem);
+  for (const id of ids) give(id, issued(ca, `node/${id}`));
   const [healthPort = 0, ...ports] = await freePorts(4);
   const members = ids.map((id, i) => ({ id, address: `127.0.0.1:${ports[i]}` }));
   const cluster = parseClusterConfig({ name: 'shop', tls: { folder: certs }, members, ...settings }, 'test');
@@ -87,16 +87,16 @@ const termsOf = ({ servers }: TlsCluster): number[] => servers.map((server) => s
 
 describe('a cluster with certificates', () => {
   test('works with the client library', async () => {
-    const authority = caOf();
-    const { ports } = await startCluster(authority);
+    const ca = caOf();
+    const { ports } = await startCluster(ca);
     const endpoints = ports.map((port) => `127.0.0.1:${port}`);
-    const own = issued(authority, 'user/orders');
+    const own = issued(ca, 'user/orders');
     await using client = await connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs });
     await client.put('greeting', 'hello');
     expect((await client.get('greeting'))?.text()).toBe('hello');
     expect((await client.status()).nodes).toHaveLength(3);
     const strange = issued(caOf(), 'user/orders');
-    const tls = { ...strange, ca: authority.pem + strange.ca };
+    const tls = { ...strange, ca: ca.pem + strange.ca };
     // On a stalled machine the deadline can pass before any node has refused the connection.
     const isRefused = (options: object, reason: string) => async (): Promise<boolean> => {
       const connecting = connectClient({ endpoints, ...options, timeoutMs: 1_000 });
@@ -113,9 +113,9 @@ describe('a cluster with certificates', () => {
   });
 
   test('serves its users, and health checks on a separate address', async () => {
-    const authority = caOf();
-    const { ports, healthPort } = await startCluster(authority);
-    const guest = comeAs(issued(authority, 'user/orders'), ports[0] ?? 0);
+    const ca = caOf();
+    const { ports, healthPort } = await startCluster(ca);
+    const guest = comeAs(issued(ca, 'user/orders'), ports[0] ?? 0);
     await until(() => guest.text.startsWith('HTTP/1.1 101 '), 'the upgrade');
     const statusOf = (path: string): Promise<number | undefined> =>
       new Promise((resolve, reject) => {
@@ -131,8 +131,8 @@ describe('a cluster with certificates', () => {
   });
 
   test('can be migrated from plain text by a rolling restart', async () => {
-    const authority = caOf();
-    const cluster = await startCluster(authority, false);
+    const ca = caOf();
+    const cluster = await startCluster(ca, false);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
     await using before = await connectClient({ endpoints, timeoutMs: waitTimeoutMs });
     await before.put('greeting', 'hello');
@@ -154,7 +154,7 @@ describe('a cluster with certificates', () => {
     await restart(1);
     await using after = await connectClient({
       endpoints,
-      tls: issued(authority, 'user/orders'),
+      tls: issued(ca, 'user/orders'),
       timeoutMs: waitTimeoutMs,
     });
     expect((await after.get('greeting'))?.text()).toBe('by those without');
@@ -210,11 +210,11 @@ describe('a cluster with certificates', () => {
   });
 
   test('fails a denied client immediately, unless it can present another certificate', async () => {
-    const authority = caOf();
-    const cluster = await startCluster(authority);
+    const ca = caOf();
+    const cluster = await startCluster(ca);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
-    const own = issued(authority, 'user/orders');
-    const renewed = issued(authority, 'user/orders');
+    const own = issued(ca, 'user/orders');
+    const renewed = issued(ca, 'user/orders');
     let tls = own;
     await using client = await connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs });
     await using other = await connectClient({ endpoints, tls: () => tls, timeoutMs: waitTimeoutMs });
@@ -240,17 +240,17 @@ describe('a cluster with certificates', () => {
   });
 
   test('disconnects denied identities, and keeps its certificates when a file is broken', async () => {
-    const authority = caOf();
-    const cluster = await startCluster(authority);
+    const ca = caOf();
+    const cluster = await startCluster(ca);
     const [port = 0] = cluster.ports;
-    const [lost, kept] = ['lost', 'kept'].map((name) => comeAs(issued(authority, `user/${name}`), port));
+    const [lost, kept] = ['lost', 'kept'].map((name) => comeAs(issued(ca, `user/${name}`), port));
     await until(() => [lost, kept].every((guest) => guest?.text.startsWith('HTTP/1.1 101 ')), 'upgrades');
     cluster.write('denied', 'kvorum://shop/user/lost # left the company\n');
     await until(() => lost?.isClosed, 'the end of one');
     expect(kept?.isClosed).toBe(false);
     cluster.write('node-n1.key', 'no key');
     cluster.write('denied', '');
-    const again = comeAs(issued(authority, 'user/lost'), port);
+    const again = comeAs(issued(ca, 'user/lost'), port);
     await until(() => again.isClosed, 'a refusal, by the files before');
     expect(again.text).toMatch('kvorum://shop/user/lost is denied');
   });

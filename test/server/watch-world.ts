@@ -171,7 +171,7 @@ export class Reader implements StreamOut {
     for (; read < payloadsMax && !this.isClosed; read++) {
       const payload = this.source.next();
       if (payload === undefined) break;
-      for (const frame of decodeWatchFrames(payload)) this.judge(frame);
+      for (const frame of decodeWatchFrames(payload)) this.check(frame);
     }
     return read;
   }
@@ -183,7 +183,7 @@ export class Reader implements StreamOut {
     if (!isAtEnd) throw this.wrong(this.set === undefined ? 'no more' : 'a part of a set');
   }
 
-  private judge(frame: WatchFrame): void {
+  private check(frame: WatchFrame): void {
     this.met.add(frame.kind);
     switch (frame.kind) {
       case 'begun':
@@ -191,7 +191,7 @@ export class Reader implements StreamOut {
         return;
       case 'changes':
         for (const [at, change] of frame.changes.entries()) {
-          this.judgeChange(frame.revision, change);
+          this.checkChange(frame.revision, change);
           const isLast = at === frame.changes.length - 1;
           const goesOn = this.next()?.revision === frame.revision;
           if (goesOn !== (!isLast || frame.more)) throw this.wrong(`more: ${frame.more}`);
@@ -207,7 +207,7 @@ export class Reader implements StreamOut {
         this.set = { revision: frame.revision, found: new Map() };
         return;
       case 'entries':
-        this.judgeEntries(frame);
+        this.checkEntries(frame);
     }
   }
 
@@ -223,7 +223,7 @@ export class Reader implements StreamOut {
     this.place = { revision, sub: from === 'place' ? sub : subMax };
   }
 
-  private judgeChange(revision: number, change: WatchedChange): void {
+  private checkChange(revision: number, change: WatchedChange): void {
     const { keysOnly, previous: wantsPrevious } = this.request;
     const expected = this.next();
     const value = change.version === 0 ? undefined : text(change.value);
@@ -242,7 +242,7 @@ export class Reader implements StreamOut {
     this.place = expected;
   }
 
-  private judgeEntries({ records, more }: Extract<WatchFrame, { kind: 'entries' }>): void {
+  private checkEntries({ records, more }: Extract<WatchFrame, { kind: 'entries' }>): void {
     if (this.set === undefined) throw this.wrong('entries of no set');
     const { revision, found } = this.set;
     for (const { key, value } of records) found.set(key, text(value) ?? '');

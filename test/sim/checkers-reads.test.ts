@@ -54,16 +54,16 @@ describe('stale reads', () => {
 
 describe('a lease read', () => {
   const led = (name: string, currentTerm: number, role = 'leader') => ({ name, raft: { role, currentTerm } });
-  const judgeLease = (others: readonly ReturnType<typeof led>[], leaseReads: number): string[] => {
+  const checkLease = (others: readonly ReturnType<typeof led>[], leaseReads: number): string[] => {
     const violations = new Violations(() => 0);
     new LeaseChecker(violations, () => [led('n1', 3), ...others]).observe(led('n1', 3), leaseReads);
     return violations.list.map(({ id }) => id);
   };
 
   it('is served only while no later leader exists', () => {
-    expect(judgeLease([led('n2', 4)], 1)).toEqual(['leaseRead']);
-    expect(judgeLease([led('n2', 4)], 0)).toEqual([]);
-    expect(judgeLease([led('n2', 4, 'candidate')], 1)).toEqual([]);
-    expect(judgeLease([led('n2', 2)], 1)).toEqual([]);
+    expect(checkLease([led('n2', 4)], 1)).toEqual(['leaseRead']);
+    expect(checkLease([led('n2', 4)], 0)).toEqual([]);
+    expect(checkLease([led('n2', 4, 'candidate')], 1)).toEqual([]);
+    expect(checkLease([led('n2', 2)], 1)).toEqual([]);
   });
 });

@@ -45,10 +45,10 @@ function eventOf(fact: VersionFact): EventSeen {
 /** The changes of one revision, optionally only those at the given positions. */
 function changes(revision: number, subs?: readonly number[]): BatchSeen {
   const events = facts.filter((fact) => fact.revision === revision).map(eventOf);
-  const told = subs === undefined ? events : events.filter((_, sub) => subs.includes(sub));
+  const reported = subs === undefined ? events : events.filter((_, sub) => subs.includes(sub));
   const more = subs !== undefined && !subs.includes(events.length - 1);
   const isFirst = subs === undefined || subs.includes(0);
-  return { kind: 'changes', revision, events: told, more, isFirst, reason: undefined };
+  return { kind: 'changes', revision, events: reported, more, isFirst, reason: undefined };
 }
 
 function entries(revision: number, keys: readonly VersionFact[], fields?: Partial<BatchSeen>): BatchSeen {
@@ -64,7 +64,7 @@ const mark = (revision: number): WatchNote => ({ kind: 'mark', revision });
 const all = [1, 2, 3, 4, 5].map((revision) => given(changes(revision)));
 
 function life(notes: readonly WatchNote[], fields: Partial<WatchSession> = {}): WatchSession {
-  return { openedUs: 0, place: { revision: 0 }, notes: [...notes], readCount: 0, ...fields };
+  return { openedUs: 0, position: { revision: 0 }, notes: [...notes], readCount: 0, ...fields };
 }
 
 function foundIn(lives: readonly WatchSession[], fields: Partial<WatchRecord> = {}): string[] {
@@ -100,7 +100,7 @@ describe('the checker accepts a correct watch', () => {
 
   it('that starts from the current state, or resyncs after compaction', () => {
     const set = entries(4, [put(3, 'b', 2, 2)], { reason: 'current' });
-    const begun = life([given(set), given(changes(5))], { place: undefined });
+    const begun = life([given(set), given(changes(5))], { position: undefined });
     expect(foundIn([begun], { from: 'current' })).toEqual([]);
     const lost = [...all.slice(0, 2), given(entries(4, [put(3, 'b', 2, 2)]), 3), given(changes(5))];
     expect(foundAfter(lost)).toBe('');
@@ -108,10 +108,10 @@ describe('the checker accepts a correct watch', () => {
 
   it('that resumes in another process from its read position', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
-    expect(foundIn([first, life(all.slice(2), { place: { revision: 2 } })])).toEqual([]);
+    expect(foundIn([first, life(all.slice(2), { position: { revision: 2 } })])).toEqual([]);
     const inPart = life([...all.slice(0, 2), given(changes(3, [0]))], { readCount: 3 });
     const rest = [given(changes(3, [1])), ...all.slice(3)];
-    expect(foundIn([inPart, life(rest, { place: { revision: 3, sub: 0 } })])).toEqual([]);
+    expect(foundIn([inPart, life(rest, { position: { revision: 3, sub: 0 } })])).toEqual([]);
   });
 });
 
@@ -179,7 +179,7 @@ describe('the checker reports a watch that', () => {
   });
 
   it('starts before a revision that was known when it was opened', () => {
-    const late = life([{ kind: 'began', revision: 3 }], { place: undefined, openedUs: 3 });
+    const late = life([{ kind: 'began', revision: 3 }], { position: undefined, openedUs: 3 });
     expect(foundIn([late], { from: 'now' }).join()).toMatch(
       /starts after revision 3, although revision 4 was acknowledged/,
     );
@@ -188,7 +188,7 @@ describe('the checker reports a watch that', () => {
 
   it('resumes in another process at the wrong position', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
-    const found = foundIn([first, life(all.slice(3), { place: { revision: 3 } })]).join();
+    const found = foundIn([first, life(all.slice(3), { position: { revision: 3 } })]).join();
     expect(found).toMatch(/process 2\).*resumes after revision 3.*next unread event is revision 3, key a/);
   });
 

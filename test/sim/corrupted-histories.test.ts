@@ -70,11 +70,11 @@ describe('one error in a correct history', () => {
 
 /** Replaces one response with another operation's, or slightly changes one of its numbers or values. */
 function withOtherResponse(operations: readonly HistoryOperation[], prng: Prng): HistoryOperation[] {
-  const told = operations.filter(({ out }) => Object.keys(out).length > 1);
-  if (told.length === 0) return [...operations];
-  const changed = prng.pick(told);
+  const reported = operations.filter(({ out }) => Object.keys(out).length > 1);
+  if (reported.length === 0) return [...operations];
+  const changed = prng.pick(reported);
   const { op, keys = [''], out } = changed;
-  const others = told.filter((one) => one.op === op && one.out.st === out.st);
+  const others = reported.filter((one) => one.op === op && one.out.st === out.st);
   const field = prng.pick((['v', 'rev', 'mod', 'ver', 'n'] as const).filter((name) => name in out));
   const values = [null, ...operations.flatMap(({ v }) => v ?? [])];
   const number = Math.max(0, Number(field === 'v' ? 0 : out[field]) + prng.pick([-1, 1]));

@@ -93,9 +93,9 @@ const isCovered = (_put: HistoryOperation, [next, after]: readonly HistoryOperat
 
 const lose = (store: Store, put: (other?: string) => Reported, key: string): Reported => {
   const before = store.at(key);
-  const told = put();
+  const reported = put();
   store.set(key, before);
-  return told;
+  return reported;
 };
 
 export const corruptions = {
@@ -125,9 +125,9 @@ export const corruptions = {
   /** The previous value is written again, over the newer one. */
   appliedTwiceSeen: fault((store, put, key) => {
     const before = store.at(key).value;
-    const told = put();
+    const reported = put();
     put(before ?? undefined);
-    return told;
+    return reported;
   }, isSeen),
   appliedTwiceUnseen: fault((_store, put) => {
     put();

@@ -36,9 +36,9 @@ describe('black box and replay by revisions', () => {
       const history = seed % 2 === 0 ? corruptions[name](honest, prng) : honest;
       // Not every corruption applies to every history.
       const isDamaged = history !== honest && history !== undefined;
-      const judged = history ?? honest;
-      const box = checkLinearizability(judged).result;
-      const replay = byRevisions(judged);
+      const checked = history ?? honest;
+      const box = checkLinearizability(checked).result;
+      const replay = byRevisions(checked);
       expect([seed, name, box]).toEqual([seed, name, isDamaged ? 'violation' : 'linearizable']);
       expect([seed, name, replay.length > 0]).toEqual([seed, name, isDamaged]);
       if (isDamaged) damaged.set(name, (damaged.get(name) ?? 0) + 1);

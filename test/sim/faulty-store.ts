@@ -117,8 +117,8 @@ export function serve(intents: readonly Intent[], store: Store, isTerse: boolean
     const isLate = outcome !== 'known' && at > ret;
     const target = { k: keys.join(','), ...(keys.length > 1 ? { keys } : {}) };
     const { out, ...asked } = respond(intent, store, isTerse);
-    const told: HistoryOutcome = outcome === 'known' ? out : { st: 'unknown' };
-    return { c, op: kind, ...target, ...asked, call, ret: isLate ? null : ret, out: told };
+    const reported: HistoryOutcome = outcome === 'known' ? out : { st: 'unknown' };
+    return { c, op: kind, ...target, ...asked, call, ret: isLate ? null : ret, out: reported };
   });
 }
 

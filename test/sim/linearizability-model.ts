@@ -33,8 +33,8 @@ function endOf(operation: HistoryOperation): number {
 /** The value after the operation; `undefined` if it cannot run on `value`. */
 function effectOf({ op, v, exp, out }: HistoryOperation, value: string | null): string | null | undefined {
   if (out.st === 'fail') {
-    const isJudged = op === 'cas' && out.v !== undefined;
-    return isJudged && out.v === value && exp !== value ? value : undefined;
+    const isChecked = op === 'cas' && out.v !== undefined;
+    return isChecked && out.v === value && exp !== value ? value : undefined;
   }
   switch (op) {
     case 'get':

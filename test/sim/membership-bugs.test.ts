@@ -15,7 +15,7 @@ function nodesOf(c: TestCluster): [string, string, string, ...string[]] {
 /** A new leader rejects changes that depend on a member it has not heard from yet. */
 async function untilHeard(c: TestCluster): Promise<void> {
   const raft = c.machines.find(({ name }) => name === c.leader)?.node?.raft;
-  await c.waitFor(() => raft?.progress().every(({ hasAnswered }) => hasAnswered));
+  await c.waitFor(() => raft?.progress().every(({ hasResponded }) => hasResponded));
 }
 
 async function untilEqual(c: TestCluster): Promise<void> {

@@ -48,15 +48,15 @@ async function save({ name, disk, stores }: Machine): Promise<SavedDirectory> {
   }
 }
 
-function layOut(folders: VirtualDirectories, path: string, target: string): void {
-  const file = folders.file(path);
+function layOut(directories: VirtualDirectories, path: string, target: string): void {
+  const file = directories.file(path);
   if (file !== undefined) {
     writeFileSync(target, file.read(0, file.size));
     return;
   }
   mkdirSync(target);
-  for (const name of folders.list(path)) {
-    layOut(folders, path === '' ? name : `${path}/${name}`, join(target, name));
+  for (const name of directories.list(path)) {
+    layOut(directories, path === '' ? name : `${path}/${name}`, join(target, name));
   }
 }
 

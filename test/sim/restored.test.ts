@@ -171,12 +171,12 @@ async function scenario(seed: number): Promise<{ load: Load; watchers: Watcher[]
   for await (const entry of operator.range({ prefix: 'data/' })) {
     entries.push(`${entry.keyText}=${entry.text()}`);
   }
-  const isTold = ({ entries: told }: Watcher): boolean =>
-    [...told]
+  const isNotified = ({ entries: reported }: Watcher): boolean =>
+    [...reported]
       .map(([key, value]) => `${key}=${value}`)
       .sort()
       .join() === entries.join();
-  await c.waitFor(() => watchers.every(isTold)).catch((error: unknown) => wrong.push(String(error)));
+  await c.waitFor(() => watchers.every(isNotified)).catch((error: unknown) => wrong.push(String(error)));
   c.check();
   await Promise.all(readers.map((kv) => kv.close()));
   await Promise.all(watching);
@@ -241,8 +241,8 @@ describe('a cluster that was lost and restored', () => {
     const late = c.client();
     const reasons = [];
     for (const from of [{ startAfter: lost.revision }, { startAfter: first.revision }, { current: true }]) {
-      await using told = late.watch({ ...from, readFrom: 'leader' });
-      reasons.push((await told.next()).value?.reason);
+      await using reported = late.watch({ ...from, readFrom: 'leader' });
+      reasons.push((await reported.next()).value?.reason);
     }
     expect(reasons).toEqual(['restored', 'compacted', 'current']);
   });

@@ -12,19 +12,19 @@ interface State {
 const gone: Version = { value: null, mod: 0, ver: 0 };
 
 export function isPossible(operations: readonly HistoryOperation[]): boolean {
-  const told = operations.flatMap(({ out }) => [out.mod ?? 0, out.rev ?? 0]);
+  const reported = operations.flatMap(({ out }) => [out.mod ?? 0, out.rev ?? 0]);
   const happened = operations.filter(
     ({ op, out }) => out.st !== 'fail' || (op === 'cas' && out.v !== undefined),
   );
-  return tryOrders(happened, { revision: 0, keys: new Map() }, new Set(told));
+  return tryOrders(happened, { revision: 0, keys: new Map() }, new Set(reported));
 }
 
-function tryOrders(left: readonly HistoryOperation[], state: State, told: ReadonlySet<number>): boolean {
+function tryOrders(left: readonly HistoryOperation[], state: State, reported: ReadonlySet<number>): boolean {
   if (left.every(({ out }) => out.st === 'unknown')) return true;
   return left.some((operation) => {
     if (left.some((other) => other !== operation && endOf(other) < operation.call)) return false;
     const rest = left.filter((other) => other !== operation);
-    return after(operation, state, told).some((next) => tryOrders(rest, next, told));
+    return after(operation, state, reported).some((next) => tryOrders(rest, next, reported));
   });
 }
 
@@ -33,7 +33,7 @@ function endOf({ out, ret }: HistoryOperation): number {
 }
 
 /** The states in which the store can be after it. */
-function after(operation: HistoryOperation, state: State, told: ReadonlySet<number>): State[] {
+function after(operation: HistoryOperation, state: State, reported: ReadonlySet<number>): State[] {
   const { op, k, keys = [k], v = null, exp, out } = operation;
   const before = state.keys.get(k) ?? gone;
   const wrong = exp !== undefined && exp !== before.value;
@@ -42,13 +42,13 @@ function after(operation: HistoryOperation, state: State, told: ReadonlySet<numb
   if (wrong) return [];
   const found = keys.filter((key) => (state.keys.get(key) ?? gone).value !== null);
   if (v === null && found.length === 0) {
-    const isTold = out.n === undefined || out.n === 0;
-    return isTold ? read(gone, out, state) : [];
+    const isNotified = out.n === undefined || out.n === 0;
+    return isNotified ? read(gone, out, state) : [];
   }
   if (v === null && out.n !== undefined && out.n !== found.length) return [];
   const version = before.ver + 1;
   if (out.ver !== undefined && v !== null && out.ver !== version) return [];
-  const free = [state.revision + 1, ...told].filter((revision) => revision > state.revision);
+  const free = [state.revision + 1, ...reported].filter((revision) => revision > state.revision);
   const revisions =
     out.rev === undefined ? free : free.concat(out.rev).filter((revision) => revision === out.rev);
   return [...new Set(revisions)]

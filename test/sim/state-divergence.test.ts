@@ -17,9 +17,9 @@ class Stage {
     // One for all machines.
     const context = this.world.machines[0]?.['context'] as { event(from: Machine, event: NodeEvent): void };
     const { event } = context;
-    context.event = (from, told) => {
-      this.seen.push({ who: from.name, event: told });
-      event(from, told);
+    context.event = (from, reported) => {
+      this.seen.push({ who: from.name, event: reported });
+      event(from, reported);
     };
   }
 
@@ -41,7 +41,7 @@ class Stage {
     return true;
   }
 
-  told(kind: NodeEvent['kind']): { readonly who: string; readonly event: NodeEvent }[] {
+  reported(kind: NodeEvent['kind']): { readonly who: string; readonly event: NodeEvent }[] {
     return this.seen.filter(({ event }) => event.kind === kind);
   }
 
@@ -66,27 +66,27 @@ describe('a member with a diverged state', () => {
       stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);
     expect(stage.until(atRest)).toBe(true);
     stage.until(() => false, 3_000);
-    expect(stage.told('stateHashesDiffer')).toEqual([]);
+    expect(stage.reported('stateHashesDiffer')).toEqual([]);
     const wrong = machines.find((machine) => (machine === stage.leader) === isLeader);
     if (wrong === undefined) throw new Error('there is nobody to spoil');
     stage.spoil(wrong);
-    expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
+    expect(stage.until(() => stage.reported('damageNoted').length > 0)).toBe(true);
     // The divergence is recorded for the next start before anything else happens, and the node stops serving.
-    expect(stage.told('nodeFailed')).toEqual([]);
+    expect(stage.reported('nodeFailed')).toEqual([]);
     expect(wrong.node?.raft?.role).toBe(isLeader ? 'leader' : 'follower');
     let reason: string | undefined;
     wrong.node?.readiness((description) => (reason = description));
     expect(reason).toMatch(/^the node is stopping/);
-    expect(stage.until(() => stage.told('nodeFailed').length > 0)).toBe(true);
-    expect(stage.told('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
-    const alarmed = (): number => new Set(stage.told('stateHashesDiffer').map(({ who }) => who)).size;
+    expect(stage.until(() => stage.reported('nodeFailed').length > 0)).toBe(true);
+    expect(stage.reported('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
+    const alarmed = (): number => new Set(stage.reported('stateHashesDiffer').map(({ who }) => who)).size;
     expect(stage.until(() => alarmed() === 3)).toBe(true);
     if (isLeader) expect(stage.leader, 'it has handed over').not.toBe(wrong);
-    expect(stage.until(() => stage.told('votesAgain').length > 0)).toBe(true);
-    expect(stage.told('votesAgain')).toMatchObject([{ who: wrong.name }]);
+    expect(stage.until(() => stage.reported('votesAgain').length > 0)).toBe(true);
+    expect(stage.reported('votesAgain')).toMatchObject([{ who: wrong.name }]);
     const isOver = (): boolean => machines.every(({ node }) => node?.status().difference === undefined);
     expect(stage.until(() => atRest() && isOver())).toBe(true);
-    expect(stage.told('nodeFailed')).toHaveLength(1);
+    expect(stage.reported('nodeFailed')).toHaveLength(1);
   });
 
   it('accepts no more writes if it leads and no peer takes over', () => {
@@ -95,7 +95,7 @@ describe('a member with a diverged state', () => {
     const { leader: wrong } = stage;
     if (wrong === undefined) throw new Error('there is no leader');
     stage.spoil(wrong);
-    expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
+    expect(stage.until(() => stage.reported('damageNoted').length > 0)).toBe(true);
     const { replica, services } = wrong.node as unknown as {
       services: { api: { checkWrite(command: object): unknown } };
       replica: { raft: { state: { role: { transfer: unknown } } } };
@@ -130,7 +130,7 @@ describe('a member that gets one report of a conflicting history', () => {
       leaderCommit: commitIndex,
     });
     stage.until(() => false, 3_000);
-    expect(stage.told('nodeFailed')).toEqual([]);
+    expect(stage.reported('nodeFailed')).toEqual([]);
     expect(stage.isSame(({ node }) => node?.stateMachine?.stateHash)).toBe(true);
   });
 });

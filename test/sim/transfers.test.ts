@@ -39,18 +39,23 @@ async function audit(kv: Kvorum): Promise<void> {
   expect(Math.min(...balances)).toBeGreaterThanOrEqual(0);
 }
 
-/** `told` records whether each receipt must exist, where that is known. */
-async function work(c: TestCluster, id: number, untilMs: number, told: Map<string, boolean>): Promise<void> {
+/** `reported` records whether each receipt must exist, where that is known. */
+async function work(
+  c: TestCluster,
+  id: number,
+  untilMs: number,
+  reported: Map<string, boolean>,
+): Promise<void> {
   const random = new Prng(10 * c.seed + id);
   const kv = c.client({ name: `c${id}`, timeoutMs: random.pick([100, 1_000, 5_000]) });
   for (let turn = 0; c.now < untilMs; turn++) {
     const receipt = `receipts/${id}/${turn}`;
     try {
       if (random.chance(0.25)) await audit(kv);
-      else told.set(receipt, await transfer(kv, random, receipt));
+      else reported.set(receipt, await transfer(kv, random, receipt));
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      if (error.outcome !== 'unknown') told.set(receipt, error.outcome === 'applied');
+      if (error.outcome !== 'unknown') reported.set(receipt, error.outcome === 'applied');
     }
     await c.advance(random.integer(1, 60));
   }
@@ -61,16 +66,16 @@ test.each(seeds)('transfers keep their total while nodes fail: seed %i', async (
   const kv = c.client({ name: 'bank' });
   await kv.batch(accounts.map((put) => ({ put, value: `${opening}` })));
   const untilMs = c.now + 6_000;
-  const told = new Map<string, boolean>();
+  const reported = new Map<string, boolean>();
   await Promise.all([
     injectFaults(c, new Prng(seed), untilMs),
-    ...[1, 2, 3, 4].map((id) => work(c, id, untilMs, told)),
+    ...[1, 2, 3, 4].map((id) => work(c, id, untilMs, reported)),
   ]);
   await c.waitFor(() => c.isReady);
   // At one revision: a transfer that was given up may still arrive.
   const entries = await kv.range().all();
   const found = new Map(entries.map((entry) => [entry.keyText, entry.text()]));
-  expect([...told].filter(([receipt, isDone]) => found.has(receipt) !== isDone)).toEqual([]);
+  expect([...reported].filter(([receipt, isDone]) => found.has(receipt) !== isDone)).toEqual([]);
   const receipts = entries
     .slice(accounts.length)
     .map((one) => JSON.parse(one.text()) as Record<string, number>);

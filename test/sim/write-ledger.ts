@@ -65,14 +65,14 @@ export class WriteLedger {
       places.set(name, [...(places.get(name) ?? []), version]);
     }
     const wrong = this.writes.flatMap((write) =>
-      this.judgeWrite(write, places.get(nameOf(write)) ?? [], raisedBy),
+      this.checkWrite(write, places.get(nameOf(write)) ?? [], raisedBy),
     );
     const written = new Set(this.writes.map(nameOf));
     const invented = versions.filter((version) => !written.has(nameOf(version)));
     return [...wrong, ...invented.map((version) => `nobody wrote ${JSON.stringify(version)}`)];
   }
 
-  private judgeWrite(write: Write, found: readonly Version[], raisedBy: number): string[] {
+  private checkWrite(write: Write, found: readonly Version[], raisedBy: number): string[] {
     const { revision, outcome, calledMs, value } = write;
     const description = (what: string): string[] => [
       `${what}: ${JSON.stringify(write)}, in history at ${found.map((one) => one.revision).join(', ')}`,

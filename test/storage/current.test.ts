@@ -71,10 +71,10 @@ describe('current.json', () => {
     ['a store without its number', { ...first, store: 'db-0' }, /"store"/],
     ['a log of another name', { ...first, log: 'wal-3' }, /"log"/],
     ['no word about catching up', { store: 'db', log: 'wal' }, /"catchingUp"/],
-  ])('is rejected with %s', (_name, fields, words) => {
+  ])('is rejected with %s', (_name, fields, message) => {
     const disk = new FaultDisk(none);
     writeJsonFile(disk, 'current.json', 1, fields);
-    expect(() => readCurrent(disk)).toThrow(words);
+    expect(() => readCurrent(disk)).toThrow(message);
     expect(() => readCurrent(disk)).toThrow(expect.toSatisfy(isCorrupt) as unknown as Error);
   });
 
@@ -128,7 +128,7 @@ describe('a log that is not in use', () => {
   it('is removed durably, and nothing else', () => {
     const disk = new FaultDisk(none);
     for (const path of ['wal/1', 'wal-2/1', 'wal-2/2']) disk.openSync(path, { create: true });
-    for (const folder of ['wal', 'wal-2']) disk.syncDirectorySync(folder);
+    for (const directory of ['wal', 'wal-2']) disk.syncDirectorySync(directory);
     clearLog(disk, 'wal-2');
     clearLog(disk, 'wal-2');
     const left = disk.afterPowerCut(new Prng(1), none);

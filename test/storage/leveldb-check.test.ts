@@ -206,12 +206,12 @@ describe('opening fails with CORRUPT for', () => {
       (path: string) => renameSync(path, path.replace(/\d{6}/, '999999')),
       /is missing/,
     ],
-  ] as const)('a %s', async (name, pattern, damage, words) => {
+  ] as const)('a %s', async (name, pattern, damage, message) => {
     const directory = copyOf(whole, name.replaceAll(' ', '-'));
     damage(fileIn(directory, pattern));
     const error = await openingError(directory);
     expect(error.code).toBe('CORRUPT');
-    expect(error.message).toMatch(words);
+    expect(error.message).toMatch(message);
     expect(error.details['store']).toBe(name.replaceAll(' ', '-'));
   });
 });

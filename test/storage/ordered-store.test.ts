@@ -146,10 +146,10 @@ describe('LevelStores', () => {
     new Promise((resolve, reject) => {
       stores.remove(name, (error) => (error === undefined ? resolve() : reject(error)));
     });
-  const dataFolder = (): string => mkdtempSync(join(folder, 'data-'));
+  const dataDirectory = (): string => mkdtempSync(join(folder, 'data-'));
 
   it('keep stores apart by name, list them, and close what was left open', async () => {
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const stores = new LevelStores(directory);
     const first = await openIn(stores, 'db');
     const second = await openIn(stores, 'db-2');
@@ -165,7 +165,7 @@ describe('LevelStores', () => {
   });
 
   it('remove a store atomically, and finish an interrupted removal', async () => {
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const stores = new LevelStores(directory);
     for (const name of ['db', 'db-2', 'db-3']) await close(await openIn(stores, name));
     await removeIn(stores, 'db-2');
@@ -188,7 +188,7 @@ describe('LevelStores', () => {
     ) {
       setTimeout(() => original.call(this, done), 300);
     });
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const stores = new LevelStores(directory);
     const first = await openIn(stores, 'db');
     await write(first, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
@@ -204,7 +204,7 @@ describe('LevelStores', () => {
   });
 
   it('report CORRUPT after three consecutive crashes on open, and then try again', async () => {
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const stores = new LevelStores(directory);
     const note = join(directory, 'db.opening');
     const opening = openIn(stores, 'db');
@@ -228,7 +228,7 @@ describe('LevelStores', () => {
   });
 
   it('leave nothing open when the name of a new store cannot be made durable', async () => {
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const failed = new KvorumError('DISK', 'EIO');
     const stores = new LevelStores(directory, {
       sync: (_full, _path, done) => void setImmediate(done, failed),
@@ -238,7 +238,7 @@ describe('LevelStores', () => {
   });
 
   it('report a corrupt store as CORRUPT', async () => {
-    const directory = dataFolder();
+    const directory = dataDirectory();
     const stores = new LevelStores(directory);
     await close(await openIn(stores, 'db'));
     writeFileSync(join(directory, 'db', 'CURRENT'), 'nonsense');

@@ -27,12 +27,12 @@ const modeOf = (path: string): string => (lstatSync(path).mode & 0o7777).toStrin
 
 describe('a new data directory', () => {
   it.each([0, 0o022, 0o077, 0o277, 0o777])('is private to its user under umask %i', (umask) => {
-    const folder = join(root, 'n1');
+    const directory = join(root, 'n1');
     process.umask(umask);
-    makePrivateDirectory(folder, report);
+    makePrivateDirectory(directory, report);
     process.umask(0);
-    writePrivateFile(join(folder, 'note'), 'x');
-    expect([modeOf(folder), modeOf(join(folder, 'note'))]).toEqual(['700', '600']);
+    writePrivateFile(join(directory, 'note'), 'x');
+    expect([modeOf(directory), modeOf(join(directory, 'note'))]).toEqual(['700', '600']);
     expect(events).toEqual([]);
   });
 
@@ -52,52 +52,52 @@ describe('a new data directory', () => {
 
 describe('a data directory that other users can access', () => {
   function exposedDirectory(): string {
-    const folder = join(root, 'n1');
+    const directory = join(root, 'n1');
     process.umask(0);
-    mkdirSync(join(folder, 'db-12.removed', 'lost'), { recursive: true, mode: 0o755 });
-    mkdirSync(join(folder, 'wal-2'), { mode: 0o750 });
+    mkdirSync(join(directory, 'db-12.removed', 'lost'), { recursive: true, mode: 0o755 });
+    mkdirSync(join(directory, 'wal-2'), { mode: 0o750 });
     for (const name of ['identity.json', 'current.json.tmp', 'db-2.opening', 'wal-2/1.log', 'mine.txt']) {
-      writeFileSync(join(folder, name), '', { mode: 0o644 });
+      writeFileSync(join(directory, name), '', { mode: 0o644 });
     }
-    writeFileSync(join(folder, 'db-12.removed', 'lost', '1.ldb'), '', { mode: 0o666 });
-    chmodSync(folder, 0o2775);
-    return folder;
+    writeFileSync(join(directory, 'db-12.removed', 'lost', '1.ldb'), '', { mode: 0o666 });
+    chmodSync(directory, 0o2775);
+    return directory;
   }
 
   it('is restricted along with the node’s files, and this is reported', () => {
-    const folder = exposedDirectory();
-    makePrivateDirectory(folder, report);
-    expect(events).toEqual([{ kind: 'folderNarrowed', directory: folder, mode: '2775' }]);
-    expect(modeOf(folder)).toBe('2700');
+    const directory = exposedDirectory();
+    makePrivateDirectory(directory, report);
+    expect(events).toEqual([{ kind: 'folderNarrowed', directory, mode: '2775' }]);
+    expect(modeOf(directory)).toBe('2700');
     const modes = ['db-12.removed', 'db-12.removed/lost', 'db-12.removed/lost/1.ldb', 'wal-2', 'wal-2/1.log'];
-    expect(modes.map((name) => modeOf(join(folder, name)))).toEqual(['700', '700', '600', '700', '600']);
+    expect(modes.map((name) => modeOf(join(directory, name)))).toEqual(['700', '700', '600', '700', '600']);
     const files = ['identity.json', 'current.json.tmp', 'db-2.opening'];
-    expect(files.map((name) => modeOf(join(folder, name)))).toEqual(['600', '600', '600']);
-    makePrivateDirectory(folder, report);
+    expect(files.map((name) => modeOf(join(directory, name)))).toEqual(['600', '600', '600']);
+    makePrivateDirectory(directory, report);
     expect(events).toHaveLength(1);
   });
 
   it('keeps the modes of unrelated files and symlink targets', () => {
-    const folder = exposedDirectory();
+    const directory = exposedDirectory();
     const elsewhere = join(root, 'elsewhere');
     writeFileSync(elsewhere, '', { mode: 0o644 });
-    symlinkSync(elsewhere, join(folder, 'db'));
-    symlinkSync(join(root, 'nowhere'), join(folder, 'wal'));
-    makePrivateDirectory(folder, report);
-    expect([modeOf(join(folder, 'mine.txt')), modeOf(elsewhere)]).toEqual(['644', '644']);
+    symlinkSync(elsewhere, join(directory, 'db'));
+    symlinkSync(join(root, 'nowhere'), join(directory, 'wal'));
+    makePrivateDirectory(directory, report);
+    expect([modeOf(join(directory, 'mine.txt')), modeOf(elsewhere)]).toEqual(['644', '644']);
   });
 
   it.skipIf(process.getuid?.() !== 0)('is reported and still used if another user owns it', () => {
-    const folder = exposedDirectory();
+    const directory = exposedDirectory();
     const before = process.geteuid?.() ?? 0;
     chmodSync(root, 0o755);
     process.seteuid?.(65_534);
     try {
-      makePrivateDirectory(folder, report);
+      makePrivateDirectory(directory, report);
     } finally {
       process.seteuid?.(before);
     }
     expect(events.map(({ kind }) => kind)).toEqual(['folderOpenToOthers']);
-    expect(modeOf(folder)).toBe('2775');
+    expect(modeOf(directory)).toBe('2775');
   });
 });

@@ -61,9 +61,9 @@ describe('group commit', () => {
   it('reports when a write was delayed by an internal write, but not by another append', () => {
     const world = newWorld();
     const wal = ready(world);
-    const told: string[] = [];
+    const reported: string[] = [];
     const append = (index: number, bytes?: number): void => {
-      const say = (what: string) => () => told.push(`${index} ${what}`);
+      const say = (what: string) => () => reported.push(`${index} ${what}`);
       wal.append({ entries: [entry(index, bytes)] }, say('done'), say('held up'));
     };
     append(2, 3_500);
@@ -71,18 +71,18 @@ describe('group commit', () => {
     append(3, 1_000);
     world.run();
     // This write does not fit, so it waits for the segment to be sealed.
-    expect(told.splice(0)).toEqual(['2 done', '3 held up', '3 done']);
+    expect(reported.splice(0)).toEqual(['2 done', '3 held up', '3 done']);
     append(4);
     world.step();
     append(5);
     world.run();
-    expect(told.splice(0)).toEqual(['4 done', '5 done']);
+    expect(reported.splice(0)).toEqual(['4 done', '5 done']);
     wal.noteCommitIndex(2);
     wal.truncatePrefix(2);
     world.step();
     append(6);
     world.run();
-    expect(told.splice(0)).toEqual(['6 held up', '6 done']);
+    expect(reported.splice(0)).toEqual(['6 held up', '6 done']);
   });
 
   it('writes what a done callback appends', () => {

@@ -52,7 +52,7 @@ describe('a mounted API', () => {
     const { node, send, url } = await start(echo, { clientsMax: 1, apiEvictableAfterMs: 3_600_000 });
     const first = await send('GET /api HTTP/1.1');
     await until(() => first.text().includes(' 200 '), 'the first response');
-    expect(node.network.strangers).toBe(0);
+    expect(node.network.unauthenticatedCount).toBe(0);
     const second = await send('GET /api HTTP/1.1');
     await until(() => second.text().endsWith('OVERLOADED'), 'the rejection');
     first.socket.destroy();
@@ -154,7 +154,7 @@ describe('the response of an API', () => {
     const handler: ApiHandler = () => Promise.resolve({ status: 200, headers: {}, body });
     const { node, seen, send } = await start(handler, { apiStallTimeoutMs: 50 });
     (await send('GET /api HTTP/1.1')).socket.pause();
-    await until(() => seen.length === 1 && node.network.strangers === 0, 'the close');
+    await until(() => seen.length === 1 && node.network.unauthenticatedCount === 0, 'the close');
   });
 
   it('leaves no stall timeout on a request that arrives before it is flushed', async () => {

@@ -36,10 +36,10 @@ test('probes get a response despite any number of idle connections', async () =>
 });
 
 test('a server reports each accept error and keeps running', async () => {
-  const told: TransportEvent['kind'][] = [];
+  const reported: TransportEvent['kind'][] = [];
   const server = createServer();
-  await listenOn(server, { host: '127.0.0.1', port: 0, report: ({ kind }) => void told.push(kind) });
+  await listenOn(server, { host: '127.0.0.1', port: 0, report: ({ kind }) => void reported.push(kind) });
   for (let times = 0; times < 2; times++) server.emit('error', new Error('accept EMFILE'));
-  expect(told).toEqual(['httpServerFailed', 'httpServerFailed']);
+  expect(reported).toEqual(['httpServerFailed', 'httpServerFailed']);
   server.close();
 });

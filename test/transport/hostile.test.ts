@@ -157,7 +157,7 @@ describe('an upgrade', () => {
     // Once another request gets a response, the first has arrived too.
     expect(await rejectedUpgrade(node.address, '/')).toBe(404);
     await node.network.stop();
-    expect(node.network.strangers).toBe(0);
+    expect(node.network.unauthenticatedCount).toBe(0);
   });
 
   it('never turns on compression', async () => {

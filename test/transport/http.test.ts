@@ -173,7 +173,7 @@ describe('a slow client', () => {
     const { socket, isClosed, text: response } = await raw(node.port);
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n');
-    await until(() => node.network.strangers === 0, 'the place');
+    await until(() => node.network.unauthenticatedCount === 0, 'the place');
     expect((await ask('/read')).status).toBe(200);
     socket.resume();
     await until(isClosed, 'the close');
@@ -197,7 +197,10 @@ describe('pipelined requests', () => {
     const { socket, isClosed } = await raw(node.port);
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(1_000));
-    await until(() => seen.length === 0 && node.network.strangers === 0, 'the end of the connection');
+    await until(
+      () => seen.length === 0 && node.network.unauthenticatedCount === 0,
+      'the end of the connection',
+    );
     socket.resume();
     await until(isClosed, 'the close');
   });

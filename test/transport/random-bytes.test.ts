@@ -136,7 +136,7 @@ interface TestListener {
   readonly port: number;
   readonly server: Server;
   /** The number of unauthenticated connections. */
-  readonly strangers: () => number;
+  readonly unauthenticatedCount: () => number;
   /** Makes one client request and waits for its response. */
   readonly work: () => Promise<void>;
 }
@@ -174,7 +174,7 @@ async function openNode(isSecure: boolean): Promise<TestListener> {
     port,
     server,
     // The working client counts too, because this test never admits it.
-    strangers: () => network.strangers - 1,
+    unauthenticatedCount: () => network.unauthenticatedCount - 1,
     work: async () => {
       const text = `${++sent}`;
       const response = new Promise((resolve, reject) => {
@@ -202,7 +202,7 @@ async function openHealth(): Promise<TestListener> {
       // Others come, and it may be the oldest connection of all: probes try again.
       asked.once('error', () => void work().then(resolve, reject)).end();
     });
-  return { port, server, strangers: () => 0, work };
+  return { port, server, unauthenticatedCount: () => 0, work };
 }
 
 function heapBytes(): number {
@@ -219,9 +219,9 @@ test.each<[string, () => Promise<TestListener>]>([
   ['with TLS', () => openNode(true)],
   ['for health checks', openHealth],
 ])('a listener %s survives arbitrary input', async (_which, open) => {
-  const [door, known, random] = [await open(), await samples(), new Prng(16)];
+  const [listener, known, random] = [await open(), await samples(), new Prng(16)];
   // How long a connection may idle between requests.
-  door.server.keepAliveTimeout = limits.httpTimeoutMs;
+  listener.server.keepAliveTimeout = limits.httpTimeoutMs;
   let here = 0;
   const send = (socket: Duplex, give: (bytes: Buffer) => void, end: () => void): void => {
     here++;
@@ -238,7 +238,7 @@ test.each<[string, () => Promise<TestListener>]>([
   };
   const inMemory = (number: number): void => {
     const socket = new MemorySocket(number);
-    door.server.emit('connection', socket as unknown as Socket);
+    listener.server.emit('connection', socket as unknown as Socket);
     send(
       socket,
       (bytes) => socket.arrive(bytes),
@@ -248,7 +248,7 @@ test.each<[string, () => Promise<TestListener>]>([
   const overSocket = (number: number): void => {
     // Ports of one address run out.
     const localAddress = `127.0.0.${2 + (number % addressesMax)}`;
-    const socket = connectTcp({ port: door.port, host: '127.0.0.1', localAddress });
+    const socket = connectTcp({ port: listener.port, host: '127.0.0.1', localAddress });
     send(
       socket.resume(),
       (bytes) => void socket.write(bytes),
@@ -263,17 +263,17 @@ test.each<[string, () => Promise<TestListener>]>([
     for (let number = 1; number <= count; number++) {
       come(number);
       if (number % 50 !== 0) continue;
-      await door.work();
+      await listener.work();
       await until(() => here < openMax, 'the end of some');
       // By then everything was met once.
       if (number === 1_000) heapBefore = heapBytes();
     }
     await until(
-      () => here === 0 && door.strangers() === 0,
+      () => here === 0 && listener.unauthenticatedCount() === 0,
       'the end of all',
-      () => [here, door.strangers()],
+      () => [here, listener.unauthenticatedCount()],
     );
-    await door.work();
+    await listener.work();
   }
   if (heapBefore > 0) expect(heapBytes() - heapBefore).toBeLessThan(50_000_000);
 });

@@ -227,7 +227,7 @@ describe('an inbound connection', () => {
     ['node/n2', member],
   ] as const;
 
-  test.each(admission)('may have a chain of five, and no longer one: %s', async (path, door) => {
+  test.each(admission)('may have a chain of five, and no longer one: %s', async (path, listener) => {
     const root = foreign('root');
     const node = await startNode({ tls: policyOf(issued(root, 'node/n1')) });
     let [last, between] = [root, ''];
@@ -237,23 +237,26 @@ describe('an inbound connection', () => {
       const { cert, key } = issued(last, path);
       // The root need not be sent, and counts all the same.
       for (const end of [root.pem, '']) {
-        const { text } = await come(node, { ...door, key, cert: cert + between + end });
+        const { text } = await come(node, { ...listener, key, cert: cert + between + end });
         expect(text).toMatch(length <= 5 ? /^HTTP\/1.1 101 / : 'its chain is longer than 5');
       }
     }
   });
 
   // OpenSSL's clock cannot be shifted from here, so the issuer's is.
-  test.each(admission)('may be signed by a clock that is less than an hour ahead: %s', async (path, door) => {
-    const node = await startNode({ tls: policyOf(n1) });
-    const answerAt = async (aheadHours: number): Promise<string> => {
-      const during = validFor(1, Date.now() + aheadHours * 3_600_000);
-      return (await come(node, { ...door, ...issued(ca, path, { during }) })).text;
-    };
-    expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
-    expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
-    expect(await answerAt(-25)).toMatch('the certificate or its CA has expired');
-  });
+  test.each(admission)(
+    'may be signed by a clock that is less than an hour ahead: %s',
+    async (path, listener) => {
+      const node = await startNode({ tls: policyOf(n1) });
+      const answerAt = async (aheadHours: number): Promise<string> => {
+        const during = validFor(1, Date.now() + aheadHours * 3_600_000);
+        return (await come(node, { ...listener, ...issued(ca, path, { during }) })).text;
+      };
+      expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
+      expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
+      expect(await answerAt(-25)).toMatch('the certificate or its CA has expired');
+    },
+  );
 
   test('cannot resume a session as a member', async () => {
     const node = await startNode({ tls: policyOf(n1) });
@@ -269,8 +272,8 @@ describe('an inbound connection', () => {
     const node = await startNode({ tls: policyOf(n1) });
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closers.push(() => reused.mockRestore());
-    for (const [path, door] of admission) {
-      expect((await come(node, { ...door, ...issued(ca, path) })).text).toMatch(
+    for (const [path, listener] of admission) {
+      expect((await come(node, { ...listener, ...issued(ca, path) })).text).toMatch(
         'session resumption is not allowed',
       );
     }
@@ -307,7 +310,7 @@ describe('an inbound connection', () => {
     const limits = { httpTimeoutMs: 600_000, handshakesMax: 4 };
     const node = await startNode({ tls: policyOf(n1), limits });
     await Promise.all(Array.from({ length: 20 }, () => openSocket(node.port)));
-    await until(() => node.network.strangers === 20, '20 unauthenticated connections');
+    await until(() => node.network.unauthenticatedCount === 20, '20 unauthenticated connections');
     expect((await come(node, { ...client, ...orders })).text).toMatch(/^HTTP\/1.1 101 /);
   });
 
@@ -324,7 +327,7 @@ describe('an inbound connection', () => {
     }, 'what is wrong');
     const gone = await openSocket(node.port);
     gone.socket.end();
-    await until(() => node.network.strangers === 0, 'no unauthenticated connections');
+    await until(() => node.network.unauthenticatedCount === 0, 'no unauthenticated connections');
   });
 
   test('is closed if it stays silent, before or after the handshake', async () => {
@@ -338,7 +341,7 @@ describe('an inbound connection', () => {
     socket.write('GET /client HTTP/1.1\r\nx: ');
     await new Promise((resolve) => socket.once('close', resolve));
     expect(node.handler.opened).toEqual([]);
-    await until(() => node.network.strangers === 0, 'no unauthenticated connections');
+    await until(() => node.network.unauthenticatedCount === 0, 'no unauthenticated connections');
   });
 });
 

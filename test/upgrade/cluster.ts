@@ -7,8 +7,8 @@ import { startProgram, temporaryDirectory, type RunningCommand } from '../e2e/pr
 
 export class MixedCluster {
   readonly endpoints: readonly string[];
-  private readonly folder = temporaryDirectory();
-  private readonly file = join(this.folder, 'cluster.json');
+  private readonly directory = temporaryDirectory();
+  private readonly file = join(this.directory, 'cluster.json');
   private readonly nodes = new Map<string, RunningCommand>();
 
   constructor(ports: readonly number[]) {
@@ -22,7 +22,7 @@ export class MixedCluster {
   }
 
   start(id: string, build: string): RunningCommand {
-    const flags = ['--cluster', this.file, '--node', id, '--data-dir', join(this.folder, id)];
+    const flags = ['--cluster', this.file, '--node', id, '--data-dir', join(this.directory, id)];
     const node = startProgram(process.execPath, [join(build, 'bin/kvorum.js'), 'start', ...flags]);
     this.nodes.set(id, node);
     return node;

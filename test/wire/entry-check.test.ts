@@ -125,10 +125,10 @@ describe('an entry', () => {
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
     ['with flags of a later level', (bytes) => withByte(bytes, 42, 64), /not supported by this version/],
-  ])('with a command %s is rejected, naming the offset', (_name, change, words) => {
+  ])('with a command %s is rejected, naming the offset', (_name, change, message) => {
     const error = refusal(entryOf(expire, change(Buffer.from(put))));
     expect(error?.code).toBe('PROTOCOL');
-    expect(error?.message).toMatch(words);
+    expect(error?.message).toMatch(message);
     // After the header, the first command with its lengths, and the second command's lengths.
     expect(error?.details['offset']).toBe(entryHeaderBytes + 5 + expire.length + 5);
   });
@@ -170,13 +170,13 @@ describe('an entry', () => {
       withTag(put, `\x01${'u'.repeat(161)}`),
       /its principal tag has 162 bytes, over the limit/,
     ],
-  ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, words) => {
+  ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, message) => {
     const error = refusal(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });
-    expect(error?.message).toMatch(words);
+    expect(error?.message).toMatch(message);
     const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
     expect(inTheEnd).toMatchObject({ code: 'CORRUPT' });
-    expect(inTheEnd?.message).toMatch(words);
+    expect(inTheEnd?.message).toMatch(message);
   });
 
   it('that claims more commands than it has, or longer ones, is refused', () => {

@@ -121,13 +121,13 @@ function flipBit(path: string, at: number, prng: Prng): string {
 }
 
 /** Turns the simulated full disk on or off. It affects the node's log and new files. */
-export function setDiskFull({ chaosFolder }: NodeDirectories, full: boolean): void {
-  setMarker(join(chaosFolder, fullDiskMarker), full);
+export function setDiskFull({ chaosFolder: chaosDirectory }: NodeDirectories, full: boolean): void {
+  setMarker(join(chaosDirectory, fullDiskMarker), full);
 }
 
 /** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
-export function holdSyncs({ chaosFolder }: NodeDirectories, hold: boolean): void {
-  setMarker(join(chaosFolder, heldSyncsMarker), hold);
+export function holdSyncs({ chaosFolder: chaosDirectory }: NodeDirectories, hold: boolean): void {
+  setMarker(join(chaosDirectory, heldSyncsMarker), hold);
 }
 
 function setMarker(path: string, present: boolean): void {
@@ -136,13 +136,13 @@ function setMarker(path: string, present: boolean): void {
 }
 
 /** The non-empty segments, most recently written first. */
-function notedSegments({ dataDirectory, chaosFolder }: NodeDirectories): NotedSegment[] {
+function notedSegments({ dataDirectory, chaosFolder: chaosDirectory }: NodeDirectories): NotedSegment[] {
   const found: NotedSegment[] = [];
   const { log } = currentDirectories(dataDirectory);
   if (!existsSync(join(dataDirectory, log))) return found;
   for (const name of readdirSync(join(dataDirectory, log))) {
     const path = `${log}/${name}`;
-    const notePath = join(chaosFolder, syncNoteName(path));
+    const notePath = join(chaosDirectory, syncNoteName(path));
     if (!name.endsWith('.wal') || !existsSync(notePath)) continue;
     const note = readFileSync(notePath);
     if (note.length !== syncNoteBytes) continue;

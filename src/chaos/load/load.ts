@@ -86,7 +86,7 @@ export class Load {
   }
 
   private get timeoutsMs(): readonly number[] {
-    return this.settings.isPatient === true ? longTimeoutsMs : timeoutsMs;
+    return this.settings.hasLongTimeouts === true ? longTimeoutsMs : timeoutsMs;
   }
 
   private flush(): void {
@@ -192,8 +192,8 @@ export class Load {
   }
 
   private drawKey(prng: Prng): string {
-    const { keyPrefix, keys, keyLifeMs } = this.settings;
-    const generation = Math.floor(this.clock.nowNs() / 1e6 / keyLifeMs);
+    const { keyPrefix, keys, keyTtlMs } = this.settings;
+    const generation = Math.floor(this.clock.nowNs() / 1e6 / keyTtlMs);
     return `${keyPrefix}${generation}/${prng.integer(1, keys)}`;
   }
 

@@ -15,7 +15,7 @@ export interface LoadSettings {
   /** The paths of its TLS files. */
   readonly tls: TlsOptions | undefined;
   /** Use only long timeouts, for runs whose faults must not fail any request. Default false. */
-  readonly isPatient?: boolean;
+  readonly hasLongTimeouts?: boolean;
   /** The number of logical clients, each with one operation in flight. At least 1. */
   readonly clients: number;
   readonly seed: number;
@@ -26,7 +26,7 @@ export interface LoadSettings {
   /** The number of keys in use at one time. At least 1. */
   readonly keys: number;
   /** Keys are replaced after this time, so that each key's history stays short enough to check in full. */
-  readonly keyLifeMs: number;
+  readonly keyTtlMs: number;
   /** Average pause of a logical client between two operations. */
   readonly pauseMs: number;
   /** Whether the load may compact history. True only if the run owns the cluster. */

@@ -106,12 +106,12 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
   const most = Math.max(10, ...all.map((sorted) => percentile(sorted, 1)));
   const decades = Math.ceil(Math.log10(most));
   const bottom = -1;
-  const place = (ms: number): number => {
+  const positionOf = (ms: number): number => {
     const exponent = Math.min(decades, Math.max(bottom, Math.log10(Math.max(ms, 1e-6))));
     return height - ((exponent - bottom) / (decades - bottom)) * height;
   };
   const line = (share: number): string =>
-    steps(all.map((sorted) => (sorted.length === 0 ? undefined : place(percentile(sorted, share)))));
+    steps(all.map((sorted) => (sorted.length === 0 ? undefined : positionOf(percentile(sorted, share)))));
   const shapes =
     `<path class="s-max" d="${line(1)}"/><path class="s-p99" d="${line(0.99)}"/>` +
     `<path class="s-p50" d="${line(0.5)}"/>`;
@@ -143,9 +143,9 @@ function leaders(evidence: ChaosEvidence): string {
   const bar = (type: string, node: string, fromNs: number, toNs: number, title: string): string => {
     const [left, right] = [x(fromNs), x(toNs)];
     if (toNs < loadFromNs || fromNs > loadToNs) return '';
-    const place = `x="${round(left)}" y="${round(row(node) + 3)}"`;
+    const positionOf = `x="${round(left)}" y="${round(row(node) + 3)}"`;
     const size = `width="${round(Math.max(1.5, right - left))}" height="${round(rowHeight - 6)}"`;
-    return `<rect class="${type}" ${place} ${size}><title>${escapeHtml(title)}</title></rect>`;
+    return `<rect class="${type}" ${positionOf} ${size}><title>${escapeHtml(title)}</title></rect>`;
   };
   const away = phases
     .filter(({ condition }) => condition !== 'leader' && condition !== 'follower')
@@ -218,8 +218,8 @@ function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): str
       const left = ((fromNs - loadFromNs) / 1e6 / totalMs) * width;
       const wide = Math.max(1.5, ((toNs - fromNs) / 1e6 / totalMs) * width);
       const title = escapeHtml(`${kind}: ${text}`);
-      const place = `x="${round(left)}" y="0" width="${round(wide)}" height="${height}"`;
-      return `<rect class="band g-${faultKinds[kind].group}" ${place}><title>${title}</title></rect>`;
+      const positionOf = `x="${round(left)}" y="0" width="${round(wide)}" height="${height}"`;
+      return `<rect class="band g-${faultKinds[kind].group}" ${positionOf}><title>${title}</title></rect>`;
     })
     .join('');
 }

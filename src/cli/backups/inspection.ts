@@ -22,17 +22,17 @@ export interface VerifyFlags extends InspectFlags {
 
 /** Verifies the checksums of each file. With `rehearse`, also test-restores it in that directory. */
 export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
-  const { json = false, rehearse } = flags;
-  if (rehearse !== undefined && !existsSync(rehearse)) {
+  const { json = false, rehearse: dryRun } = flags;
+  if (dryRun !== undefined && !existsSync(dryRun)) {
     throw new UsageError(
-      `--rehearse ${rehearse} does not exist: give a directory with enough space for all the data`,
+      `--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`,
     );
   }
   const whole: ReadBackup[] = [];
   for (const file of files) {
     try {
       const backup = await readBackup(file, true, !json);
-      if (rehearse !== undefined && !(await rehearseIn(rehearse, file, json))) return;
+      if (dryRun !== undefined && !(await dryRunIn(dryRun, file, json))) return;
       whole.push(backup);
     } catch (error) {
       // Continue with the other files: one of them may be the backup that is needed.
@@ -46,12 +46,12 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   const all = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
   const some = `only ${whole.length} of ${files.length} backups ${whole.length === 1 ? 'is' : 'are'} intact`;
   const message = whole.length === files.length ? all : some;
-  await writeLine(`${message}${rehearse === undefined ? '' : ' and can be restored'}`);
+  await writeLine(`${message}${dryRun === undefined ? '' : ' and can be restored'}`);
 }
 
 /** Returns false if the user interrupted the restore. */
-async function rehearseIn(directory: string, file: string, json: boolean): Promise<boolean> {
-  const { dryRunRestore: rehearseRestore } = await import('../../server/backup/dry-run.js');
+async function dryRunIn(directory: string, file: string, json: boolean): Promise<boolean> {
+  const { dryRunRestore } = await import('../../server/backup/dry-run.js');
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   const bytes = await sizeOf(file);
@@ -68,7 +68,7 @@ async function rehearseIn(directory: string, file: string, json: boolean): Promi
         yield chunk;
       }
     };
-    await rehearseRestore(pieces(), directory);
+    await dryRunRestore(pieces(), directory);
     isDone = true;
   })
     .catch((error: unknown) => {

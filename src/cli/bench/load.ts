@@ -176,8 +176,8 @@ class Load {
     const { rate } = this.workload;
     if (rate === undefined) return performance.now();
     const dueAt = this.startedAt + (request * 1_000) / rate;
-    const hopelessAt = dueAt + (overdueMax * 1_000) / rate;
-    if (performance.now() > hopelessAt) this.endAt = Math.min(this.endAt, hopelessAt);
+    const giveUpAt = dueAt + (overdueMax * 1_000) / rate;
+    if (performance.now() > giveUpAt) this.endAt = Math.min(this.endAt, giveUpAt);
     return dueAt;
   }
 

@@ -188,7 +188,7 @@ const keyOf = (workload: Workload): string => JSON.stringify(workloadOf(workload
 const ratio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
 /** For example `412 = bench 80 + n1 150 + …`. */
-function cpuCell({ processorMicroseconds, processorMicrosecondsOf }: BenchResult): string {
-  const parts = Object.entries(processorMicrosecondsOf).map(([id, one]) => `${id} ${one.toFixed(0)}`);
+function cpuCell({ processorMicroseconds, processorMicrosecondsOf: cpuMicrosecondsOf }: BenchResult): string {
+  const parts = Object.entries(cpuMicrosecondsOf).map(([id, one]) => `${id} ${one.toFixed(0)}`);
   return [processorMicroseconds.toFixed(0), ...(parts.length === 0 ? [] : [parts.join(' + ')])].join(' = ');
 }

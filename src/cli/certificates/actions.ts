@@ -38,12 +38,12 @@ export interface RenewalFlags extends Flags {
 
 export async function init(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
   initCa(directory, cluster, days, Date.now());
-  const { authorities, authorityKey } = commonFiles(directory);
+  const { authorities: cas, authorityKey } = commonFiles(directory);
   if (json) {
-    await writeReports(certificatesAt(authorities, Date.now()));
+    await writeReports(certificatesAt(cas, Date.now()));
     return;
   }
-  await writeLine(`${authorities}: the CA certificate of ${cluster}; copy it to every node and client`);
+  await writeLine(`${cas}: the CA certificate of ${cluster}; copy it to every node and client`);
   await writeLine(
     `${authorityKey}: the CA's private key; do not distribute it, and keep a backup in a safe place`,
   );
@@ -95,8 +95,8 @@ export async function rotate({
   const renewed = takeStep(directory, step, Date.now());
   const trusted = certificatesAt(commonFiles(directory).authorities, Date.now());
   if (json) {
-    const authorities = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
-    await writeJson({ step, done, next, authorities, renewed: renewed.map(issuedToJson) });
+    const cas = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
+    await writeJson({ step, done, next, authorities: cas, renewed: renewed.map(issuedToJson) });
     return;
   }
   await writeLine(`step ${step} of 3 is done: ${done}`);
@@ -225,25 +225,25 @@ interface RotationMessages {
 }
 
 function rotationMessages(directory: string, step: RotationStep): RotationMessages {
-  const { authorities } = commonFiles(directory);
+  const { authorities: cas } = commonFiles(directory);
   const again = `Then run ${commandFor('rotate', directory)} again`;
   switch (step) {
     case 1:
       return {
-        done: `${authorities} contains the new CA and the old CA, which still signs`,
-        next: `Copy ${authorities} to every node and client, and check that they use it: each node's metric kvorum_certificate_left_seconds then lists both CAs. ${again}.`,
+        done: `${cas} contains the new CA and the old CA, which still signs`,
+        next: `Copy ${cas} to every node and client, and check that they use it: each node's metric kvorum_certificate_left_seconds then lists both CAs. ${again}.`,
       };
     case 2:
       return {
-        before: `every node and client must use the current ${authorities}`,
+        before: `every node and client must use the current ${cas}`,
         done: "the new CA signs, and has reissued the old CA's certificates in this directory",
         next: `Deploy each certificate, and check that it is in use: kvorum cert show <host:port> shows which CA signed the certificate of a running node. On machines that keep their own keys, run kvorum cert renew --all. ${again}.`,
       };
     case 3:
       return {
         before: 'no node or client may still use a certificate from the old CA',
-        done: `${authorities} contains only the new CA`,
-        next: `Copy ${authorities} to every node and client, so that they stop trusting the old CA.`,
+        done: `${cas} contains only the new CA`,
+        next: `Copy ${cas} to every node and client, so that they stop trusting the old CA.`,
       };
     default:
       return assertNever(step);

@@ -50,19 +50,19 @@ export function dayOf(time: string | number): string {
  * and is not trusted anywhere yet, so it is reused.
  */
 export function initCa(directory: string, cluster: string, days: number, nowMs: number): void {
-  const { authorities, authorityKey } = commonFiles(directory);
+  const { authorities: cas, authorityKey } = commonFiles(directory);
   if (!isName(cluster)) {
     throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRule}`);
   }
-  if (existsSync(authorities)) {
+  if (existsSync(cas)) {
     throw new UsageError(
-      `${authorities} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
+      `${cas} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
     );
   }
   prepareKeyDirectory(directory);
   if (!existsSync(authorityKey)) createFile(authorityKey, pemOf(generateKey()), 'secret');
   const pem = createCa(cluster, readKeyFile(authorityKey), validFor(days, nowMs));
-  createFile(authorities, pem, 'open');
+  createFile(cas, pem, 'open');
 }
 
 export function pemOf(key: KeyObject): string {
@@ -71,8 +71,8 @@ export function pemOf(key: KeyObject): string {
 
 /** The CAs in the directory's `ca.crt`, or none if that file is missing. */
 export function trustedIn(directory: string): X509Certificate[] {
-  const { authorities } = commonFiles(directory);
-  return existsSync(authorities) ? readCertificates(readText(authorities)) : [];
+  const { authorities: cas } = commonFiles(directory);
+  return existsSync(cas) ? readCertificates(readText(cas)) : [];
 }
 
 export function hasCa(directory: string): boolean {
@@ -93,28 +93,26 @@ export class Signer {
 
   /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(directory: string, nowMs: number) {
-    const { authorities, authorityKey, denied } = commonFiles(directory);
+    const { authorities: cas, authorityKey, denied } = commonFiles(directory);
     if (!existsSync(authorityKey)) {
       throw new UsageError(
         `${authorityKey} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
       );
     }
-    if (!existsSync(authorities)) {
+    if (!existsSync(cas)) {
       throw new UsageError(
-        `${authorities} does not exist: ${commandFor('init', directory)} creates it from ${authorityKey}`,
+        `${cas} does not exist: ${commandFor('init', directory)} creates it from ${authorityKey}`,
       );
     }
     const key = readKeyFile(authorityKey);
-    this.trusted = readCertificates(readText(authorities));
+    this.trusted = readCertificates(readText(cas));
     const certificate = this.trusted.find((one) => one.checkPrivateKey(key));
     if (certificate === undefined) {
-      throw new UsageError(
-        `${authorityKey} does not match any CA in ${authorities}: restore the correct key`,
-      );
+      throw new UsageError(`${authorityKey} does not match any CA in ${cas}: restore the correct key`);
     }
     if (Date.parse(certificate.validTo) < nowMs) {
       throw new UsageError(
-        `the CA in ${authorities} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
+        `the CA in ${cas} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
       );
     }
     this.authority = { certificate, key };

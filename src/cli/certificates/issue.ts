@@ -113,22 +113,20 @@ export function issuedOf({ identity, hosts }: Subject, file: string, endsAtMs: n
 
 /** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
 function clusterNameOf(directory: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
-  const { authorities } = commonFiles(directory);
+  const { authorities: cas } = commonFiles(directory);
   const trusted = signer === undefined ? trustedIn(directory) : [signer.authority.certificate];
   const name = trusted.map(clusterOf).find((one) => one !== undefined);
   if (name !== undefined && file?.name !== undefined && file.name !== name) {
-    throw new UsageError(
-      `${file.path} is for cluster ${file.name}, but ${authorities} is for cluster ${name}`,
-    );
+    throw new UsageError(`${file.path} is for cluster ${file.name}, but ${cas} is for cluster ${name}`);
   }
   const cluster = name ?? file?.name;
   if (cluster === undefined) {
     throw new UsageError(
-      `cannot determine the cluster name from ${authorities}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${commandFor('init', directory)}`,
+      `cannot determine the cluster name from ${cas}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${commandFor('init', directory)}`,
     );
   }
   if (isName(cluster)) return cluster;
-  throw new UsageError(`${file?.path ?? authorities}: the name of the cluster must be ${nameRule}`);
+  throw new UsageError(`${file?.path ?? cas}: the name of the cluster must be ${nameRule}`);
 }
 
 function checkNew(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {

@@ -44,9 +44,9 @@ export interface CertificateReport {
 export function certificatesAt(path: string, nowMs: number): CertificateReport[] {
   const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (!isDirectory) {
-    const authorities = trustedIn(dirname(path));
+    const cas = trustedIn(dirname(path));
     const all = readCertificates(readText(path));
-    return all.map((one) => reportOf(path, buildChain(one, all, authorities), nowMs));
+    return all.map((one) => reportOf(path, buildChain(one, all, cas), nowMs));
   }
   const files = filesIn(path).filter((name) => name.endsWith('.crt'));
   if (files.length === 0) throw new UsageError(`${path} has no certificate (*.crt)`);

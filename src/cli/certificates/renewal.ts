@@ -111,7 +111,7 @@ const identityMismatch = 'its identity does not match its file name, or it was c
 /** The subject to sign again, or the reason why it cannot be signed. */
 export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): Subject | string {
   if (subject === undefined) return identityMismatch;
-  if (!signer.own.some((authority) => isSignedBy(certificate, authority))) {
+  if (!signer.own.some((ca) => isSignedBy(certificate, ca))) {
     return 'it was not signed by the CA in this directory';
   }
   return signer.rejectionOf(subject, certificate) ?? subject;

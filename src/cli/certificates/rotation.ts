@@ -35,7 +35,7 @@ export function nextStep(directory: string, nowMs: number): RotationStep {
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
 export function takeStep(directory: string, step: RotationStep, nowMs: number): Issued[] {
-  const { authorities, authorityKey, nextKey } = commonFiles(directory);
+  const { authorities: cas, authorityKey, nextKey } = commonFiles(directory);
   if (step === 2 && isNextTrusted(directory)) moveFile(nextKey, authorityKey);
   const signer = new Signer(directory, nowMs);
   switch (step) {
@@ -48,7 +48,7 @@ export function takeStep(directory: string, step: RotationStep, nowMs: number): 
       const isOld = (one: X509Certificate): boolean =>
         one !== signer.authority.certificate && signer.own.includes(one);
       const rest = signer.trusted.filter((one) => !isOld(one));
-      replaceFile(authorities, rest.map(String).join(''), 'open');
+      replaceFile(cas, rest.map(String).join(''), 'open');
       return [];
     }
     default:
@@ -64,27 +64,27 @@ function isNextTrusted(directory: string): boolean {
 }
 
 /** Checks that the signing CA is the newest. Otherwise step 3 would keep the old CA and drop the new one. */
-function expectNewest(directory: string, { own, authority }: Signer): void {
-  const sinceMs = Date.parse(authority.certificate.validFrom);
+function expectNewest(directory: string, { own, authority: ca }: Signer): void {
+  const sinceMs = Date.parse(ca.certificate.validFrom);
   const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
-  const { authorities, authorityKey, nextKey } = commonFiles(directory);
+  const { authorities: cas, authorityKey, nextKey } = commonFiles(directory);
   throw new UsageError(
-    `${authorityKey} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${authorities}`,
+    `${authorityKey} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${cas}`,
   );
 }
 
-function addCa(directory: string, { cluster, authority }: Signer, nowMs: number): void {
-  const { authorities, nextKey } = commonFiles(directory);
+function addCa(directory: string, { cluster, authority: ca }: Signer, nowMs: number): void {
+  const { authorities: cas, nextKey } = commonFiles(directory);
   if (cluster === undefined) {
     throw new UsageError(
-      `the CA in ${authorities} was not created by kvorum cert init: rotate it with the tool that created it`,
+      `the CA in ${cas} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
   // An interrupted attempt may have created the key already.
   if (!existsSync(nextKey)) createFile(nextKey, pemOf(generateKey()), 'secret');
-  const pem = createCa(cluster, readKeyFile(nextKey), renewedValidity(authority.certificate, nowMs));
-  replaceFile(authorities, `${readText(authorities).text.trimEnd()}\n${pem}`, 'open');
+  const pem = createCa(cluster, readKeyFile(nextKey), renewedValidity(ca.certificate, nowMs));
+  replaceFile(cas, `${readText(cas).text.trimEnd()}\n${pem}`, 'open');
 }
 
 /** The renewable certificates that the current CA did not sign. */

@@ -52,7 +52,7 @@ interface ChaosFlags {
 const defaultSeconds = 60;
 /** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
 const minutesMax = 180;
-const whyNotLonger = 'all operations are kept in memory and checked at once';
+const durationLimitReason = 'all operations are kept in memory and checked at once';
 const loadProcesses = 3;
 
 const minCoverageHelp =
@@ -70,7 +70,7 @@ export function addChaosCommand(program: Command): void {
     .addOption(
       new Option(
         '--minutes <count>',
-        `duration of the load in minutes; at most ${minutesMax}, since ${whyNotLonger}`,
+        `duration of the load in minutes; at most ${minutesMax}, since ${durationLimitReason}`,
       ).argParser(parseMinutes),
     )
     .addOption(
@@ -144,7 +144,7 @@ function parseMinutes(text: string): number {
   if (minutes >= 1 && minutes <= minutesMax) return minutes;
   const range = `It must be a whole number from 1 to ${minutesMax}`;
   if (minutes > minutesMax) {
-    throw new InvalidArgumentError(`${range}: ${whyNotLonger}.`);
+    throw new InvalidArgumentError(`${range}: ${durationLimitReason}.`);
   }
   throw new InvalidArgumentError(`${range}; use --seconds for a shorter run.`);
 }
@@ -299,7 +299,7 @@ class ChaosSession {
         links,
         tls: flags.tls === true,
         onLogError: (error) => output.cannotWrite(error),
-        onDamageNoticed: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
+        onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
         onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
         onUnexpectedExit: (exit) => {
           // Ctrl-C also kills a child that has not yet moved to its own process group.

@@ -143,7 +143,7 @@ export class ChaosOutput {
   /** The text summary for stdout. */
   summary(evidence: ChaosEvidence, verdict: Verdict): string[] {
     const { tested, checks, result, words: message } = verdict;
-    const isPoor = result === 'holds' && !tested.isEnough;
+    const isInconclusive = result === 'holds' && !tested.isEnough;
     const details = [
       ...checks.map((check) => {
         return `${check.name}: ${check.result === 'holds' ? '' : `${check.result}: `}${check.words}`;
@@ -151,7 +151,7 @@ export class ChaosOutput {
       ...testedLines(evidence, tested),
     ];
     return [
-      paint(isPoor ? 'yellow' : colors[result], visible(message)),
+      paint(isInconclusive ? 'yellow' : colors[result], visible(message)),
       tested.isEnough ? visible(tested.words) : paint('yellow', visible(tested.words)),
       ...details.map((line) => `  ${visible(line)}`),
       `report: ${join(shortPath(this.path), 'report.html')}`,

@@ -49,7 +49,7 @@ export interface ChaosClusterOptions {
   readonly tls: boolean;
   onUnexpectedExit(exit: UnexpectedExit): void;
   /** A node logged that it detected disk corruption. */
-  onDamageNoticed(nodeId: string): void;
+  onCorruptionDetected(nodeId: string): void;
   /** A node logged a change of leader. */
   onLeaderChanged(nodeId: string, leaderId: string | undefined, term: number): void;
   /** A node's output could not be written to its log file. */
@@ -241,7 +241,7 @@ export class ChaosProcesses implements NodeControl {
   /** Handles a node's log line by its event kind, never by its message text. */
   private handleLogLine(nodeId: string, line: string): void {
     const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
-    if (event === ('damageFound' satisfies NodeEventKind)) this.options.onDamageNoticed(nodeId);
+    if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
     const isReading =
       event === ('certificatesRead' satisfies NodeEventKind) ||
       event === ('nodeStarted' satisfies NodeEventKind);

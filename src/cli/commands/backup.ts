@@ -45,7 +45,7 @@ function addSave(backup: Command): void {
     .action(async (file: string | undefined, flags: SaveFlags) => {
       const {
         save,
-        saveDataDirectory: saveFolder,
+        saveDataDirectory: saveDirectory,
         checkTarget,
       }: typeof Save = await import('../backups/save.js');
       const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
@@ -58,7 +58,7 @@ function addSave(backup: Command): void {
       requireCompleteOutput();
       await interruptible(async ({ signal }) => {
         const options = { file, rateLimit, json, signal };
-        if (dataDir !== undefined) return saveFolder(dataDir, currentOnly === true, options);
+        if (dataDir !== undefined) return saveDirectory(dataDir, currentOnly === true, options);
         return withClient(flags, async (client) => {
           await using source = await client.backup({ from, currentOnly, timeoutMs, signal });
           await save(source, options);

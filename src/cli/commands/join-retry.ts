@@ -14,7 +14,7 @@ export interface JoinRetry {
   readonly server: Pick<RunningServer, 'address' | 'status'>;
   readonly options: { readonly timeoutMs: number; readonly signal: AbortSignal };
   wait(ms: number): Promise<void>;
-  say(line: string): void;
+  report(line: string): void;
 }
 
 /**
@@ -22,13 +22,13 @@ export interface JoinRetry {
  * log. A member that has received the log keeps its address, because its command line may predate a `kvorum
  * member move`. Resolves with false if `--join` points to a different cluster.
  */
-export async function correctAddress({ client, server, options, wait, say }: JoinRetry): Promise<boolean> {
+export async function correctAddress({ client, server, options, wait, report }: JoinRetry): Promise<boolean> {
   const members = await client.members.list(options);
   const { clusterId: joinClusterId } = await client.status(options);
   while (server.status().clusterId === '') await wait(pollMs);
   const { clusterId, nodeId, appliedIndex } = server.status();
   if (clusterId !== joinClusterId) {
-    say(
+    report(
       `warning: --join was ignored: the data directory belongs to cluster ${clusterId}, not to cluster ${joinClusterId}; to join, start with an empty data directory`,
     );
     return false;
@@ -39,10 +39,10 @@ export async function correctAddress({ client, server, options, wait, say }: Joi
   if (!isWaiting || own.address === server.address || appliedIndex > 1) return true;
   try {
     await client.members.move(nodeId, server.address, options);
-    say(`changed the address of ${nodeId} from ${own.address} to ${server.address}`);
+    report(`changed the address of ${nodeId} from ${own.address} to ${server.address}`);
   } catch (error) {
     if (!KvorumError.is(error) || error.code === 'ABORTED') throw error;
-    say(`warning: the cluster keeps the address ${own.address} for ${nodeId}: ${error.message}`);
+    report(`warning: the cluster keeps the address ${own.address} for ${nodeId}: ${error.message}`);
   }
   return true;
 }

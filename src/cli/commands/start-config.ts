@@ -51,9 +51,9 @@ export interface StartConfig {
  */
 export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
   checkFlags(flags);
-  const { localMemberAt: ownFolderAt } = await import('../../server/local-data-dir.js');
+  const { localMemberAt: dataDirectoryAt } = await import('../../server/local-data-dir.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
-  const known = dataDirectory === undefined ? undefined : ownFolderAt(dataDirectory);
+  const known = dataDirectory === undefined ? undefined : dataDirectoryAt(dataDirectory);
   const name = flags.node ?? known?.name;
   if (name === undefined || dataDirectory === undefined) {
     throw new UsageError(
@@ -121,8 +121,8 @@ export async function followJoin(
   };
   const show = async (client: KvorumClient): Promise<void> => {
     const options = { timeoutMs: pollTimeoutMs, signal };
-    const isOwnCluster = await correctAddress({ client, server, options, wait, say: printMessage });
-    if (isOwnCluster) await showCatchUp({ look: () => poll(client), wait, say: printMessage });
+    const isOwnCluster = await correctAddress({ client, server, options, wait, report: printMessage });
+    if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
   };
   try {
     await withClient({ ...clientOf(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });

@@ -18,24 +18,24 @@ export interface CatchUpSample extends Pick<ClusterMember, 'entriesBehind' | 'tr
 
 export interface CatchUpEnv {
   /** Returns `undefined` if the node is no longer a member. */
-  look(): Promise<CatchUpSample | undefined>;
+  sample(): Promise<CatchUpSample | undefined>;
   wait(ms: number): Promise<void>;
-  say(line: string): void;
+  report(line: string): void;
 }
 
-/** Resolves when the node has caught up or was removed. Rejects if `look` or `wait` rejects. */
-export async function showCatchUp({ look, wait, say }: CatchUpEnv): Promise<void> {
+/** Resolves when the node has caught up or was removed. Rejects if `sample` or `wait` rejects. */
+export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise<void> {
   // Under write load the node always lags slightly, so the goal is the leader's index at the previous poll.
   let goal = Infinity;
   for (let polls = 0; ; polls++) {
-    const now = await look();
+    const now = await sample();
     if (now === undefined) return;
     if (now.appliedIndex >= goal) {
-      say(`caught up with the cluster at log index ${now.appliedIndex}`);
+      report(`caught up with the cluster at log index ${now.appliedIndex}`);
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    if (polls % pollsPerLine === 1) say(lineOf(now, goal));
+    if (polls % pollsPerLine === 1) report(lineOf(now, goal));
     await wait(pollMs);
   }
 }

@@ -163,8 +163,8 @@ export class Connection implements LinkOwner, RequestCarrier {
     return this.liveness.isSuspect;
   }
 
-  hasHeardSince(sinceMs: number): boolean {
-    return this.liveness.hasHeardSince(sinceMs);
+  hasReceivedSince(sinceMs: number): boolean {
+    return this.liveness.hasReceivedSince(sinceMs);
   }
 
   /** Dials immediately if the connection is down or parked. */
@@ -199,7 +199,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- requests
 
   /** Whether another request may be added now. */
-  hasRoom(nowMs: number): boolean {
+  hasCapacity(nowMs: number): boolean {
     if (this.state !== 'ready' || this.isCongested(nowMs)) return false;
     return this.outstanding.size + this.outbox.count < this.context.limits.connectionRequestsMax;
   }
@@ -297,7 +297,7 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   /** Whether the client's own limits allow another stream. */
   get hasRoomForStream(): boolean {
-    return this.streams.hasRoom && this.outbox.count < this.context.limits.connectionRequestsMax;
+    return this.streams.hasCapacity && this.outbox.count < this.context.limits.connectionRequestsMax;
   }
 
   /** Opens a stream. The connection must be ready and below its stream limit. */
@@ -446,7 +446,7 @@ export class Connection implements LinkOwner, RequestCarrier {
       this.events.onLateResponse(frame);
       return;
     }
-    if (frame.kind !== 'error' && frame.kind !== request.rule.answer) {
+    if (frame.kind !== 'error' && frame.kind !== request.rule.responseKind) {
       throw new KvorumError(
         'PROTOCOL',
         `the node sent an unexpected ${frame.kind} response to a ${request.request.kind} request`,

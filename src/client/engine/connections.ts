@@ -140,7 +140,7 @@ export class Connections {
   /** Chooses the connection for a read; `undefined` if none has capacity. */
   forRead(request: PendingRequest, nowMs: number): Connection | undefined {
     const { leader } = this;
-    if (request.needsLeader) return leader?.hasRoom(nowMs) === true ? leader : undefined;
+    if (request.needsLeader) return leader?.hasCapacity(nowMs) === true ? leader : undefined;
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
       const isFree = request.readFrom === 'leaderOrQuicker' && request.readsNewest;
@@ -150,7 +150,7 @@ export class Connections {
     }
     let best: Connection | undefined;
     for (const connection of this.byAddress.values()) {
-      if (!connection.hasRoom(nowMs)) continue;
+      if (!connection.hasCapacity(nowMs)) continue;
       if (best === undefined || isBetter(connection, best, request, nearest, nowMs)) best = connection;
     }
     if (nearest && best !== undefined && ++best.reads.share > shareMax) {
@@ -166,7 +166,7 @@ export class Connections {
       connection !== request.avoid &&
       connection.reads.canServe(request, nowMs) &&
       connection.readsOutstanding < this.context.limits.leaderReadsMax &&
-      connection.hasRoom(nowMs)
+      connection.hasCapacity(nowMs)
     );
   }
 
@@ -241,9 +241,9 @@ export class Connections {
   }
 
   /** Describes a connected node's view of the leader, and why that leader cannot be used. */
-  private describeLeaderView({ nodeId, leaderId, noLeaderReason: noLeaderWords }: Connection): string {
+  private describeLeaderView({ nodeId, leaderId, noLeaderReason }: Connection): string {
     if (leaderId === undefined) {
-      return `connected to ${nodeId}, which knows no leader${noLeaderWords === '' ? '' : `: ${noLeaderWords}`}`;
+      return `connected to ${nodeId}, which knows no leader${noLeaderReason === '' ? '' : `: ${noLeaderReason}`}`;
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;

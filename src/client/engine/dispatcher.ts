@@ -83,7 +83,7 @@ export class Dispatcher {
   private pumpWrites(leader: Connection, nowMs: number): void {
     const { resends, writes } = this.queues;
     for (let request = resends.first; request !== undefined; request = resends.first) {
-      if (!leader.hasRoom(nowMs)) return;
+      if (!leader.hasCapacity(nowMs)) return;
       resends.remove(request);
       if (this.isTooNew(request, leader)) continue;
       // No copy is in flight and its session may have expired, so a new stamp is safe and avoids a rejection.
@@ -91,7 +91,7 @@ export class Dispatcher {
       else this.sendWrite(request, leader, nowMs);
     }
     for (let request = writes.first; request !== undefined; request = writes.first) {
-      if (!leader.hasRoom(nowMs)) return;
+      if (!leader.hasCapacity(nowMs)) return;
       if (this.isTooNew(request, leader)) continue;
       if (!this.sessions.stampNext(request, leader.clusterTime, nowMs)) return;
       writes.remove(request);
@@ -132,7 +132,7 @@ export class Dispatcher {
         endpoint === undefined
           ? this.connections.forRead(request, nowMs)
           : this.connections.forEndpoint(request, endpoint);
-      if (connection?.hasRoom(nowMs) === true) {
+      if (connection?.hasCapacity(nowMs) === true) {
         this.queues.statuses.remove(request);
         connection.add(request, nowMs);
       } else if (endpoint !== undefined && connection !== undefined) {

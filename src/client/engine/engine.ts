@@ -20,7 +20,7 @@ import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from
 import { Dispatcher } from './dispatcher.js';
 import { abandonedError, outcomeSuffix, deadlineError } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
-import { momentOf, msBetween, type Moment } from './liveness.js';
+import { clockReadingOf, msBetween, type ClockReading } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import {
   createRequest,
@@ -149,13 +149,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** A starting point for `elapsedMs`. */
-  moment(): Moment {
-    return momentOf(this.context.env.clock);
+  readClocks(): ClockReading {
+    return clockReadingOf(this.context.env.clock);
   }
 
   /** The time elapsed since `since`, including time during which this machine was suspended. */
-  elapsedMs(since: Moment): number {
-    return msBetween(since, this.moment());
+  elapsedMs(since: ClockReading): number {
+    return msBetween(since, this.readClocks());
   }
 
   /** A random integer 1 .. 2^53-1. */
@@ -215,8 +215,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** Records a revision that a watch has delivered. */
-  sawRevision(revision: Revision): void {
-    this.seen.saw(revision);
+  observeRevision(revision: Revision): void {
+    this.seen.observe(revision);
   }
 
   /** Marks that a caller waits for something other than a response, until `endWait`. */

@@ -49,7 +49,7 @@ export class Liveness {
     this.isSuspect = false;
   }
 
-  hasHeardSince(sinceMs: number): boolean {
+  hasReceivedSince(sinceMs: number): boolean {
     return this.receivedAtMs > sinceMs;
   }
 
@@ -140,15 +140,15 @@ export class SuspendDetector {
 // clocks advanced further. Setting the wall clock forward causes an overestimate, which is safe for expiry.
 
 /** A moment by both clocks of this machine. */
-export interface Moment {
+export interface ClockReading {
   readonly nowMs: Millis;
   readonly wallMs: Millis;
 }
 
-export function momentOf(clock: Clock): Moment {
+export function clockReadingOf(clock: Clock): ClockReading {
   return { nowMs: clock.nowMs(), wallMs: clock.wallMs() };
 }
 
-export function msBetween(since: Moment, now: Moment): Millis {
+export function msBetween(since: ClockReading, now: ClockReading): Millis {
   return Math.max(now.nowMs - since.nowMs, now.wallMs - since.wallMs);
 }

@@ -107,7 +107,7 @@ export interface ReadCandidate {
   readonly latencyMs: number;
   readonly reads: ReadStats;
   probe(nowMs: number): void;
-  hasHeardSince(sinceMs: number): boolean;
+  hasReceivedSince(sinceMs: number): boolean;
 }
 
 /**
@@ -141,8 +141,8 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (follower !== undefined) {
       const isQuicker =
         follower.reads.samples > 0 && follower.reads.readMs < leaveShare * leader.reads.readMs;
-      const isMeasuredLately = nowMs - follower.reads.sampledAtMs < sampleMsMax;
-      if (!isQuicker || !isMeasuredLately || !isEligible(follower, request, nowMs)) this.follower = undefined;
+      const isSampleRecent = nowMs - follower.reads.sampledAtMs < sampleMsMax;
+      if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
     }
     const usual = this.follower ?? leader;
     if (!isMeasured(request)) return usual;
@@ -176,7 +176,7 @@ export class ReadRoute<Node extends ReadCandidate> {
   /** Returns the node on trial if this read should go to it. */
   private continueTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
     const node = this.onTrial;
-    if (node === undefined || !node.hasHeardSince(this.trialAtMs) || !isEligible(node, request, nowMs))
+    if (node === undefined || !node.hasReceivedSince(this.trialAtMs) || !isEligible(node, request, nowMs))
       return undefined;
     if (node === leader) {
       // One read on the leader is enough, because `first` compares its latency with the follower's.
@@ -216,10 +216,10 @@ export class SeenRevision {
   }
 
   onResponse(response: EngineResult): void {
-    if ('revision' in response) this.saw(response.revision);
+    if ('revision' in response) this.observe(response.revision);
   }
 
-  saw(revision: Revision): void {
+  observe(revision: Revision): void {
     if (revision > this.newest) this.newest = revision;
   }
 

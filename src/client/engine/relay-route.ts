@@ -34,8 +34,8 @@ export class RelayRoute {
     if (able.length === 0) return noRelay;
     const startAtMs = this.sinceMs + delayMs(leaderId, all);
     if (nowMs < startAtMs) return { connection: undefined, reviewAtMs: startAtMs };
-    const willing = able.filter(({ deniedUntilMs }) => deniedUntilMs <= nowMs);
-    const best = willing.length > 0 ? willing : able;
+    const eligible = able.filter(({ deniedUntilMs }) => deniedUntilMs <= nowMs);
+    const best = eligible.length > 0 ? eligible : able;
     this.chosen = previous !== undefined && best.includes(previous) ? previous : best[0];
     return { connection: this.chosen, reviewAtMs: Infinity };
   }

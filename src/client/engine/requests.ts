@@ -247,7 +247,7 @@ export interface RequestRule<Request extends EngineRequest> {
   /** Whether it changes state, so that a copy without a response may have taken effect. */
   readonly takesEffect: boolean;
   /** The frame kind of its response. */
-  readonly answer: EngineResponses[Request['kind']]['kind'];
+  readonly responseKind: EngineResponses[Request['kind']]['kind'];
   /** An estimate of the frame's size without its fixed part. */
   bytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
@@ -327,11 +327,11 @@ const ofAccess = {
 } as const;
 
 const requestRules = {
-  write: { ...writing, answer: 'written' },
-  transaction: { ...writing, answer: 'transacted' },
+  write: { ...writing, responseKind: 'written' },
+  transaction: { ...writing, responseKind: 'transacted' },
   readTransaction: {
     ...reading,
-    answer: 'transacted',
+    responseKind: 'transacted',
     bytes: ({ operation }) => transactionBytes(operation),
     level: () => commandLevels.transaction,
     frame: ({ consistency, revision, minRevision, operation }, requestId, timeoutMs) => ({
@@ -346,7 +346,7 @@ const requestRules = {
   },
   get: {
     ...reading,
-    answer: 'got',
+    responseKind: 'got',
     bytes: ({ key }) => key.length,
     frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
@@ -360,7 +360,7 @@ const requestRules = {
   },
   range: {
     ...reading,
-    answer: 'page',
+    responseKind: 'page',
     bytes: rangeBytes,
     frame: (request, requestId, timeoutMs) => {
       const { consistency, revision, minRevision, start, end, limit, reverse, keysOnly } = request;
@@ -370,7 +370,7 @@ const requestRules = {
   },
   count: {
     ...reading,
-    answer: 'counted',
+    responseKind: 'counted',
     bytes: rangeBytes,
     frame: ({ consistency, revision, minRevision, start, end }, requestId, timeoutMs) => ({
       kind: 'count',
@@ -385,7 +385,7 @@ const requestRules = {
   },
   history: {
     ...reading,
-    answer: 'changed',
+    responseKind: 'changed',
     bytes: ({ key }) => key.length,
     level: levelOfHistory,
     frame: ({ consistency, revision, minRevision, key, limit }, requestId, timeoutMs) => {
@@ -395,7 +395,7 @@ const requestRules = {
   },
   changes: {
     ...reading,
-    answer: 'changed',
+    responseKind: 'changed',
     bytes: rangeBytes,
     level: levelOfHistory,
     frame: (request, requestId, timeoutMs) => {
@@ -406,7 +406,7 @@ const requestRules = {
   },
   revisionAt: {
     ...reading,
-    answer: 'dated',
+    responseKind: 'dated',
     bytes: () => 0,
     level: levelOfHistory,
     frame: ({ consistency, revision, minRevision, wallTimeMs }, requestId, timeoutMs) => {
@@ -416,7 +416,7 @@ const requestRules = {
   },
   leases: {
     ...reading,
-    answer: 'leases',
+    responseKind: 'leases',
     bytes: () => 0,
     level: levelOfLeases,
     frame: ({ consistency, revision, minRevision, after, limit }, requestId, timeoutMs) => {
@@ -426,7 +426,7 @@ const requestRules = {
   },
   leaseKeys: {
     ...reading,
-    answer: 'leaseKeys',
+    responseKind: 'leaseKeys',
     bytes: ({ after }) => after.length,
     level: levelOfLeases,
     frame: ({ consistency, revision, minRevision, leaseId, after, limit }, requestId, timeoutMs) => {
@@ -437,7 +437,7 @@ const requestRules = {
   status: {
     lane: 'status',
     takesEffect: false,
-    answer: 'status',
+    responseKind: 'status',
     bytes: () => 0,
     readFrom: () => 'leader',
     readsNewest: () => false,
@@ -454,7 +454,7 @@ const requestRules = {
   raiseFormat: {
     lane: 'status',
     takesEffect: true,
-    answer: 'formatRaised',
+    responseKind: 'formatRaised',
     bytes: () => 0,
     readFrom: () => 'leader',
     readsNewest: () => false,
@@ -465,28 +465,28 @@ const requestRules = {
   },
   members: {
     ...ofMembers,
-    answer: 'members',
+    responseKind: 'members',
     frame: (_request, requestId, timeoutMs) => ({ kind: 'members', requestId, timeoutMs }),
   },
   changeMember: {
     ...ofMembers,
     takesEffect: true,
-    answer: 'memberChanged',
+    responseKind: 'memberChanged',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   join: {
     ...ofMembers,
     takesEffect: true,
-    answer: 'joined',
+    responseKind: 'joined',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
-  listAccess: { ...ofAccess, answer: 'accessPage' },
-  explainAccess: { ...ofAccess, answer: 'accessExplained' },
-  whoami: { ...ofAccess, answer: 'identity' },
+  listAccess: { ...ofAccess, responseKind: 'accessPage' },
+  explainAccess: { ...ofAccess, responseKind: 'accessExplained' },
+  whoami: { ...ofAccess, responseKind: 'identity' },
   // A retry may leave an unused token behind, which is never shown and expires.
   login: {
     ...ofMembers,
-    answer: 'loggedIn',
+    responseKind: 'loggedIn',
     level: () => commandLevels.login,
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },

@@ -53,7 +53,7 @@ export class Session {
     return this.nextSequence - 1 - this.acknowledgedThrough - this.settled.size;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.nextSequence - this.acknowledgedThrough <= sessionWindow;
   }
 
@@ -62,7 +62,7 @@ export class Session {
    * window from advancing.
    */
   get isStuck(): boolean {
-    return !this.hasRoom && this.waiting < sessionWindow / 2;
+    return !this.hasCapacity && this.waiting < sessionWindow / 2;
   }
 
   take(): number {

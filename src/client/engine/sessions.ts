@@ -134,7 +134,7 @@ export class Sessions {
     let session = this.current;
     if (session?.state === 'open') {
       const replace = this.isIdle(session, nowMs) || session.isStuck;
-      if (!replace) return session.hasRoom ? session : undefined;
+      if (!replace) return session.hasCapacity ? session : undefined;
       if (session.waiting > 0 && this.retired.size >= retiredSessionsMax) return undefined;
       this.retire(session);
       session = undefined;

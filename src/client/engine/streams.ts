@@ -146,13 +146,13 @@ export class StreamTable {
     return this.open.size;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.open.size < streamsMax;
   }
 
   /** Opens a stream. The caller has checked the capacity and the arguments. */
   add(request: StreamRequest, reader: StreamReader, nodeId: string | undefined): StreamHandle {
-    assert(this.hasRoom, `more than ${streamsMax} streams on one connection`);
+    assert(this.hasCapacity, `more than ${streamsMax} streams on one connection`);
     const requestId = this.callbacks.nextRequestId();
     const { topic, argument, creditBytes } = request;
     const send: SendFrame = (frame) => this.callbacks.send(frame);

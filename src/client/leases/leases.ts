@@ -8,7 +8,7 @@ import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wir
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Moment } from '../engine/liveness.js';
+import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
 import { timeLeftMs } from '../time-left.js';
@@ -61,7 +61,7 @@ export class Leases {
   readonly holders = new Holders();
   readonly #engine: ClientEngine;
   readonly #calls: ClusterCalls;
-  readonly #keeper: LeaseRenewer;
+  readonly #renewer: LeaseRenewer;
   readonly #open = new Set<OpenLease>();
   /** All leases of this client, including ended ones. */
   readonly #own = new WeakSet<LeaseState>();
@@ -82,7 +82,7 @@ export class Leases {
   constructor(engine: ClientEngine, calls: ClusterCalls) {
     this.#engine = engine;
     this.#calls = calls;
-    this.#keeper = new LeaseRenewer(engine);
+    this.#renewer = new LeaseRenewer(engine);
   }
 
   /** Whether `close` has anything to revoke. */
@@ -100,7 +100,7 @@ export class Leases {
     const { timeoutMs, ...rest } = options;
     const untilMs = this.#engine.nowMs() + timeoutMs;
     for (;;) {
-      const sent = this.#engine.moment();
+      const sent = this.#engine.readClocks();
       const leftMs = timeLeftMs(untilMs, sent.nowMs);
       const open = (id: LeaseId): OpenLease => this.#opened({ id, ttlMs, sent });
       const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs }, open);
@@ -115,7 +115,7 @@ export class Leases {
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
     if (this.#closed !== undefined) throw this.#closed;
-    const [id, sent] = [this.#engine.drawId(), this.#engine.moment()];
+    const [id, sent] = [this.#engine.drawId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     return this.#opened({ id, ttlMs, sent }, granting);
   }
@@ -211,10 +211,10 @@ export class Leases {
   }
 
   #opened(
-    granted: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: Moment },
+    granted: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: ClockReading },
     granting?: Promise<unknown>,
   ): OpenLease {
-    const lease = new OpenLease(this.#engine, this.#keeper, this.#leaseCalls, granted, granting);
+    const lease = new OpenLease(this.#engine, this.#renewer, this.#leaseCalls, granted, granting);
     this.#open.add(lease);
     this.#own.add(lease);
     return lease;

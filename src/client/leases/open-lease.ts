@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { msBetween, type Moment } from '../engine/liveness.js';
+import { msBetween, type ClockReading } from '../engine/liveness.js';
 import type { Alarm } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { RenewedLease, LeaseRenewer } from './renewer.js';
@@ -37,11 +37,11 @@ export class OpenLease implements Lease, RenewedLease {
   /** Resolves when the grant completes: with its error, or `undefined` on success. */
   readonly grantError: Promise<KvorumError | undefined>;
   readonly #engine: ClientEngine;
-  readonly #keeper: LeaseRenewer;
+  readonly #renewer: LeaseRenewer;
   readonly #calls: LeaseCalls;
   readonly #alarm: Alarm;
   /** When the last successful grant or renewal was sent. */
-  #confirmed: Moment;
+  #confirmed: ClockReading;
   /** Why the lease ended. */
   #end: KvorumError | undefined;
   /** Created on first access to `signal`. */
@@ -51,13 +51,13 @@ export class OpenLease implements Lease, RenewedLease {
   /** `granting`: the grant request, if it is still in flight. */
   constructor(
     engine: ClientEngine,
-    keeper: LeaseRenewer,
+    renewer: LeaseRenewer,
     calls: LeaseCalls,
-    lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: Moment },
+    lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: ClockReading },
     granting: Promise<unknown> = Promise.resolve(),
   ) {
     this.#engine = engine;
-    this.#keeper = keeper;
+    this.#renewer = renewer;
     this.#calls = calls;
     this.id = lease.id;
     this.ttlMs = lease.ttlMs;
@@ -93,12 +93,12 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   get remainingMs(): number {
-    return this.remainingAt(this.#engine.moment());
+    return this.remainingAt(this.#engine.readClocks());
   }
 
-  remainingAt(now: Moment): number {
+  remainingAt(now: ClockReading): number {
     if (this.#end !== undefined) return 0;
-    const leftMs = this.#lifeMs - msBetween(this.#confirmed, now);
+    const leftMs = this.#ttlMs - msBetween(this.#confirmed, now);
     if (leftMs > 0) return leftMs;
     this.#lose('could not be renewed in time');
     return 0;
@@ -151,7 +151,7 @@ export class OpenLease implements Lease, RenewedLease {
     this.#controller?.abort(reason);
   }
 
-  onRenewed(sent: Moment): void {
+  onRenewed(sent: ClockReading): void {
     if (this.#end !== undefined || sent.nowMs < this.#confirmed.nowMs) return;
     this.#confirmed = sent;
     this.#scheduleAlarm(this.ttlMs * renewFraction);
@@ -167,7 +167,7 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   /** How long the lease counts as alive after its last confirmation. */
-  get #lifeMs(): number {
+  get #ttlMs(): number {
     return this.ttlMs * (1 - marginFraction);
   }
 
@@ -176,14 +176,14 @@ export class OpenLease implements Lease, RenewedLease {
     const stepMs = Math.min(batchMsMax, this.ttlMs * batchFraction);
     const atMs = this.#confirmed.nowMs + afterMs;
     // Rounded down, so that renewals are batched.
-    this.#alarm.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#confirmed.nowMs + this.#lifeMs));
+    this.#alarm.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#confirmed.nowMs + this.#ttlMs));
   }
 
   #onAlarm(): void {
     if (!this.isAlive) return;
-    this.#keeper.keep(this);
+    this.#renewer.keep(this);
     // Until the renewal completes, the next event is the expiry.
-    this.#alarm.set(this.#confirmed.nowMs + this.#lifeMs);
+    this.#alarm.set(this.#confirmed.nowMs + this.#ttlMs);
   }
 
   #lose(how: string): void {

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Moment } from '../engine/liveness.js';
+import type { ClockReading } from '../engine/liveness.js';
 import { storeLimits } from '../engine/limits.js';
 
 /** A lease that is renewed automatically. */
@@ -13,9 +13,9 @@ export interface RenewedLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** The time left at `now`; 0 if the lease has expired or was closed. */
-  remainingAt(now: Moment): number;
+  remainingAt(now: ClockReading): number;
   /** A renewal that was sent at `sent` succeeded. */
-  onRenewed(sent: Moment): void;
+  onRenewed(sent: ClockReading): void;
   /** A renewal failed, but a retry may succeed. */
   onRenewalFailed(): void;
   /** The cluster reported that the lease no longer exists. */
@@ -45,7 +45,7 @@ export class LeaseRenewer {
   }
 
   #send(leases: readonly RenewedLease[]): void {
-    const sent = this.#engine.moment();
+    const sent = this.#engine.readClocks();
     const alive: RenewedLease[] = [];
     let timeoutMs = Infinity;
     for (const lease of leases) {

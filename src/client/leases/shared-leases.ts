@@ -8,7 +8,7 @@
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
-import type { Moment } from '../engine/liveness.js';
+import type { ClockReading } from '../engine/liveness.js';
 import { timeLeftMs } from '../time-left.js';
 
 export interface LeaseRequests {
@@ -27,7 +27,7 @@ export interface SharedLease {
   /** Settles when the latest grant or renewal of the lease completes. */
   ready: Promise<unknown>;
   /** Once `ready` has resolved, the lease lives at least `ttlMs` from this moment. */
-  since: Moment;
+  since: ClockReading;
   /** The deadline of the request that `ready` waits for, or 0 once `ready` has resolved. */
   pendingUntilMs: number;
   /**
@@ -80,7 +80,7 @@ export class SharedLeases {
    * that are needed, with `untilMs` as their deadline.
    */
   reserve(ttlsMs: readonly number[], untilMs: number): Reservation {
-    const now = this.#engine.moment();
+    const now = this.#engine.readClocks();
     const groups = new Map<string, { readonly bucket: Bucket; readonly ttlsMs: number[] }>();
     for (const ttlMs of ttlsMs) {
       const bucket = bucketOf(ttlMs, now.nowMs);
@@ -111,7 +111,7 @@ export class SharedLeases {
     else this.#byBucket.set(name, others);
   }
 
-  #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: Moment, untilMs: number): SharedLease {
+  #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
     for (const lease of this.#byBucket.get(bucket.name) ?? []) {
       if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
       // Round down to whole milliseconds, so that a burst of writes needs few renewals.
@@ -125,7 +125,7 @@ export class SharedLeases {
     return this.#grant(bucket, now, untilMs);
   }
 
-  #grant(bucket: Bucket, now: Moment, untilMs: number): SharedLease {
+  #grant(bucket: Bucket, now: ClockReading, untilMs: number): SharedLease {
     for (const [name, [first]] of this.#byBucket) {
       if (first === undefined || first.bucket.endMs < now.nowMs) this.#byBucket.delete(name);
     }
@@ -146,7 +146,7 @@ export class SharedLeases {
     return lease;
   }
 
-  #renew(lease: SharedLease, now: Moment, untilMs: number): SharedLease {
+  #renew(lease: SharedLease, now: ClockReading, untilMs: number): SharedLease {
     lease.ready = lease.granted.then((id) => this.#requests.renew(id, this.#leftMs(untilMs)));
     lease.since = now;
     lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);

@@ -21,12 +21,12 @@ export interface Party {
   readonly once: boolean;
   /** The lease of the party's key. */
   readonly lease: LeaseState;
-  readonly patience: WaitScope;
+  readonly waitScope: WaitScope;
 }
 
 /** Resolves when `parties` parties have arrived, including this one. */
 export async function awaitParties(party: Party): Promise<void> {
-  const { kv, name, parties, lease, patience: scope } = party;
+  const { kv, name, parties, lease, waitScope: scope } = party;
   const prefix = `${name}/`;
   const { contenders, revision } = await scope.race(arrive(kv, prefix, lease));
   const there = new Set(contenders.map(({ key }) => key));
@@ -49,7 +49,7 @@ export async function awaitParties(party: Party): Promise<void> {
  * generator ends only by throwing.
  */
 async function* changesAfter(
-  { kv, engine, patience: scope }: Party,
+  { kv, engine, waitScope: scope }: Party,
   prefix: string,
   start: WatchPosition,
 ): AsyncGenerator<WatchEvent> {

@@ -194,7 +194,7 @@ export class Locks {
     const awaitLock = async (position: QueuePosition): Promise<void> => {
       const [{ kv }, { key }] = [this.#calls, waitQueue];
       const waiter = new Waiter(
-        { kv, engine: this.#engine, name, key, mode, local, patience: scope, onBlocked },
+        { kv, engine: this.#engine, name, key, mode, local, waitScope: scope, onBlocked },
         position,
       );
       const isLong = position.sample?.isComplete === false && mode !== 'shared';

@@ -124,7 +124,7 @@ export class OpenLock implements Lock {
   }
 
   async #deleteKey(options: CallOptions): Promise<void> {
-    const [began, remainingMs] = [this.#engine.moment(), this.lease.remainingMs];
+    const [began, remainingMs] = [this.#engine.readClocks(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
     const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
     // A missing key counts as deleted only if the lease cannot have expired yet. Otherwise the key may have

@@ -119,7 +119,7 @@ export class Recipes {
         parties,
         once,
         lease,
-        patience: scope,
+        waitScope: scope,
       });
     } finally {
       scope.close();

@@ -27,7 +27,7 @@ export interface WaiterOptions {
   readonly key: string;
   readonly mode: Mode;
   readonly local: LocalWaiters;
-  readonly patience: WaitScope;
+  readonly waitScope: WaitScope;
   /** Called before each wait for a blocker. An exception from this callback ends the attempt. */
   onBlocked(blocker: Contender): void;
 }
@@ -72,7 +72,7 @@ export class Waiter {
    * whether earlier contenders exist, and searches for them at once.
    */
   async wait(expectsBlockers: boolean): Promise<void> {
-    const { patience: scope, local, mode, onBlocked } = this.#options;
+    const { waitScope: scope, local, mode, onBlocked } = this.#options;
     let hasOlder = expectsBlockers;
     let mayUseHistory = true;
     // Force a new check to get a recent revision. The waiter may have slept since it joined, and a watch from
@@ -135,15 +135,15 @@ export class Waiter {
    * blockers are known, it also checks for keys below the floor, and returns true if such a key may exist.
    */
   async #confirm(): Promise<boolean> {
-    const asksBelow = !this.#isComplete && this.#blockers.length < this.#permits;
+    const needsRevisionBelow = !this.#isComplete && this.#blockers.length < this.#permits;
     try {
-      const below = await this.#read(asksBelow ? [this.#nothingBelowFloor()] : []);
+      const below = await this.#read(needsRevisionBelow ? [this.#nothingBelowFloor()] : []);
       if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floor = 0;
     } catch (error) {
       // There are more keys under the name than a transaction may compare.
-      if (!asksBelow || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+      if (!needsRevisionBelow || !KvorumError.is(error, 'TOO_LARGE')) throw error;
     }
-    return asksBelow && !this.#isComplete;
+    return needsRevisionBelow && !this.#isComplete;
   }
 
   async #read(extraSteps: readonly Step[]): Promise<TransactionOutcome | undefined> {
@@ -178,7 +178,7 @@ export class Waiter {
    * caller's loop then acts as polling.
    */
   async #waitForRelease(blockers: readonly Contender[], revision: Revision): Promise<void> {
-    const { kv, engine, patience: scope } = this.#options;
+    const { kv, engine, waitScope: scope } = this.#options;
     const keys = blockers.map(({ key }) => key);
     const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedCharactersMax;
     const ranges = fits ? keys.map((key) => ({ start: key, end: `${key}\0` })) : [{ prefix: this.#prefix }];

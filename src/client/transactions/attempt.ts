@@ -58,7 +58,7 @@ interface Call {
   readonly engine: ClientEngine;
   readonly calls: TransactCalls;
   /** Ends when the signal aborts, the deadline passes or the client is closed. */
-  readonly patience: WaitScope;
+  readonly waitScope: WaitScope;
   readonly deadlineMs: number;
   timedOut(): KvorumError;
 }
@@ -151,10 +151,10 @@ export class Attempt implements TransactionScope {
     let result: T;
     try {
       this.timeLeftMs();
-      result = await this.call.patience.race(Promise.resolve(fn(this)));
+      result = await this.call.waitScope.race(Promise.resolve(fn(this)));
     } catch (error) {
       this.state = 'failed';
-      this.hasLeftoverWork = this.isReading && this.call.patience.end === undefined;
+      this.hasLeftoverWork = this.isReading && this.call.waitScope.end === undefined;
       if (isLast || !this.isCompacted) throw error;
       return undefined;
     }
@@ -162,7 +162,7 @@ export class Attempt implements TransactionScope {
     // Wait one tick to detect unawaited work: a read may have just finished, and a write that depends on it
     // may follow a few promise callbacks later.
     await nextTick(this.call.engine);
-    if (this.conditions.length > 0) await this.call.patience.race(Promise.all(this.conditions));
+    if (this.conditions.length > 0) await this.call.waitScope.race(Promise.all(this.conditions));
     if (this.isUnawaited) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
     return this.isCompacted ? undefined : { result };
@@ -183,7 +183,7 @@ export class Attempt implements TransactionScope {
   private async track<T>(read: () => Promise<T>): Promise<T> {
     this.noteUse();
     if (this.isUnawaited) return never();
-    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.patience.end ?? scopeClosedError();
+    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.waitScope.end ?? scopeClosedError();
     let failure: unknown;
     this.pendingReads++;
     try {
@@ -194,7 +194,7 @@ export class Attempt implements TransactionScope {
       throw error;
     } finally {
       this.pendingReads--;
-      if (this.isExpired) this.call.patience.stop(isTransient(failure) ? failure : this.call.timedOut());
+      if (this.isExpired) this.call.waitScope.stop(isTransient(failure) ? failure : this.call.timedOut());
     }
   }
 
@@ -397,7 +397,7 @@ export class Attempt implements TransactionScope {
    * a busy transaction function delays the deadline's timer.
    */
   private timeLeftMs(): number {
-    const { engine, patience: waitScope, deadlineMs } = this.call;
+    const { engine, waitScope, deadlineMs } = this.call;
     const leftMs = deadlineMs - engine.nowMs();
     if (leftMs <= 0) waitScope.stop(this.call.timedOut());
     if (waitScope.end !== undefined) throw waitScope.end;

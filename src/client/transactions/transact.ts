@@ -24,7 +24,7 @@ export async function transact<T>(
   const waitScope = new WaitScope();
   waitScope.endWith(signal, (cause) => uncommitted('ABORTED', 'the call was aborted', cause));
   const timedOut = (): KvorumError => uncommitted('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
-  const call = { engine, calls, patience: waitScope, deadlineMs, timedOut };
+  const call = { engine, calls, waitScope, deadlineMs, timedOut };
   let attempt = new Attempt(call);
   const cancelDeadline = engine.deadline(deadlineMs, (isClosed) => {
     if (isClosed) waitScope.stop(uncommitted('CLOSED', 'the client was closed'));

@@ -33,7 +33,7 @@ export function queryOf(options: WatchOptions): WatchQuery {
   const query: WatchQuery = {
     ranges: rangesOf(options),
     from: current ? 'current' : starts === 0 ? 'now' : 'place',
-    place: position,
+    position,
     only: filter ?? 'all',
     keysOnly: check.flagOf(options.keysOnly, 'keysOnly'),
     previous: check.flagOf(options.previous, 'previous'),

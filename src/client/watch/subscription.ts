@@ -23,7 +23,7 @@ import { WatchEvent, type WatchBatch, type WatchStatus } from './types.js';
 
 /** The request sent to each node; its start position advances. */
 export type WatchQuery = Omit<WatchRequest, 'revision' | 'sub'> & {
-  readonly place: WatchPosition;
+  readonly position: WatchPosition;
   readonly readFrom: 'leader' | 'nearest';
 };
 
@@ -77,7 +77,7 @@ type Entries = Extract<WatchFrame, { kind: 'entries' }>;
 /** The part of the client's engine that a watch uses. */
 export type SubscriptionEngine = Pick<
   ClientEngine,
-  'alarm' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'sawRevision'
+  'alarm' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'observeRevision'
 >;
 
 const openSubscriptions = new WeakMap<SubscriptionEngine, Set<Subscription>>();
@@ -111,7 +111,7 @@ export class Subscription {
     this.engine = engine;
     this.query = query;
     this.sink = sink;
-    this.cursor = query.from === 'place' ? query.place : undefined;
+    this.cursor = query.from === 'place' ? query.position : undefined;
     this.silence = engine.alarm(() => this.checkSilence());
     openSubscriptions.set(engine, (openSubscriptions.get(engine) ?? new Set<Subscription>()).add(this));
     this.open();
@@ -217,7 +217,7 @@ export class Subscription {
     this.receivedAtMs = this.engine.nowMs();
     this.failures = 0;
     this.unsupportedCount = 0;
-    const asked = this.cursor;
+    const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {
       const next = this.take(frame);
@@ -226,7 +226,8 @@ export class Subscription {
       batch = next;
     }
     // A requested start revision may be in the future. Do not record it, or weaker reads would wait for it.
-    if (this.cursor !== undefined && this.cursor !== asked) this.engine.sawRevision(this.cursor.revision);
+    if (this.cursor !== undefined && this.cursor !== requested)
+      this.engine.observeRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.
     if (batch === undefined) from.consumed(payload.length);
     else this.sink.arrived({ batch, bytes: payload.length, from });

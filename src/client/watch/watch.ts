@@ -44,7 +44,7 @@ export class OpenWatch implements Watch {
     this.#engine = engine;
     this.#pendingReads = new PendingReads(engine);
     this.#signal = signal;
-    this.#taken = { now: undefined, place: query.place, current: { revision: 0 } }[query.from];
+    this.#taken = { now: undefined, place: query.position, current: { revision: 0 } }[query.from];
     if (signal !== undefined) listenTo(signal, this.#abort);
     this.#subscription = new Subscription(engine, query, {
       arrived: (arrived) => this.#give(arrived),

@@ -87,10 +87,10 @@ function operationOf(route: Route): Json {
   const { operationId, summary, description, headers = [], body } = route;
   const parameters = Object.entries(route.parameters).map(([name, schema]) => {
     const { description: meaning, ...type } = embedded(z.toJSONSchema(schema, conversion));
-    const place = name === pathParameterOf(route) ? 'path' : 'query';
+    const location = name === pathParameterOf(route) ? 'path' : 'query';
     return {
       name,
-      in: place,
+      in: location,
       required: !(schema instanceof z.ZodOptional),
       description: meaning,
       schema: type,

@@ -267,8 +267,8 @@ function abortReason({ caller, requestId, deadlineMs }: HeavyRead, nowMs: Millis
   return nowMs >= deadlineMs ? deadlineError(caller) : undefined;
 }
 
-function deadlineError({ writableBytes: roomBytes }: Caller): KvorumError {
-  return roomBytes > 0 ? timedOut : readTooSlowly;
+function deadlineError({ writableBytes: freeBytes }: Caller): KvorumError {
+  return freeBytes > 0 ? timedOut : readTooSlowly;
 }
 
 function rejectQueueFull(read: HeavyRead, max: number, where: string): void {

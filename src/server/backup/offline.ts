@@ -171,7 +171,7 @@ class DataDirCopy {
     const copy = join(scratchDirectory, this.current.store);
     const state = await LegacyState.open({ original, copy, scratch: join(scratchDirectory, 'keys') });
     this.cleanups.push(() => state.close());
-    const { log, commitIndex } = blameStoreForGap(original, () => this.openLog(state.appliedIndex));
+    const { log, commitIndex } = reportStoreGap(original, () => this.openLog(state.appliedIndex));
     await state.replay(log);
     return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
   }
@@ -200,7 +200,7 @@ class DataDirCopy {
  * Runs `openLog`, and reports a gap between the store and the log as a truncated store. LevelDB treats a
  * truncated file as a torn write and opens an older state, so the store then ends before the log begins.
  */
-function blameStoreForGap<T>(store: string, openLog: () => T): T {
+function reportStoreGap<T>(store: string, openLog: () => T): T {
   try {
     return openLog();
   } catch (cause) {

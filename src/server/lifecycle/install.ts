@@ -66,14 +66,14 @@ export class Installer {
     this.options = options;
     this.host = host;
     const { clock, timers, report } = options.env;
-    const room = new StagingSpace(options.env, options.config.wal.segmentBytes);
+    const space = new StagingSpace(options.env, options.config.wal.segmentBytes);
     this.receiver = new SnapshotReceiver({
       stores: options.stores,
       software: options.software,
       clock,
       timers,
       report,
-      hasSpace: () => room.hasSpace(),
+      hasSpace: () => space.hasSpace(),
       stagingName: () => stagingStoreName(host.running().current),
       isNeeded: (index, term) => this.isNeeded(index, term),
       send: (peer, frame) => host.send(peer, frame),

@@ -126,7 +126,7 @@ export class Lifecycle {
     this.record = new ClusterRecordWriter({ disk, timers, isEnding: () => this.swaps.isEnding });
   }
 
-  get standing(): LifecycleState {
+  get state(): LifecycleState {
     return this.currentState;
   }
 

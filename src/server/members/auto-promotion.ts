@@ -28,7 +28,7 @@ export class AutoPromoter {
    * The nodes that wait to be added, by name. Only the admitted nodes listed in `cluster.json` can appear
    * here, which bounds the size.
    */
-  private readonly expected = new Map<string, ExpectedNode & { readonly heardMs: Millis }>();
+  private readonly expected = new Map<string, ExpectedNode & { readonly lastContactMs: Millis }>();
 
   /** `propose` throws a `KvorumError` if the change is not possible now. */
   constructor(context: MemberChangesContext, propose: (change: MemberChange) => void) {
@@ -39,7 +39,7 @@ export class AutoPromoter {
 
   /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
   expect(node: ExpectedNode): void {
-    this.expected.set(node.name, { ...node, heardMs: this.context.env.clock.nowMs() });
+    this.expected.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
   }
 
   /** Called periodically. */
@@ -66,21 +66,21 @@ export class AutoPromoter {
     const { raft, view } = this.context;
     const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
     if (role !== 'newcomer' && role !== 'learner') return;
-    const isHeard = recentlyActive(this.context)(nodeId);
+    const isReachable = recentlyActive(this.context)(nodeId);
     const {
       matchIndex = 0,
       appliedIndex = 0,
-      hasAnswered = false,
+      hasResponded = false,
     } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
-    if (isHeard && !hasAnswered) {
+    if (isReachable && !hasResponded) {
       throw new KvorumError('OVERLOADED', `the change needs a recent response from ${nodeId}; retry`);
     }
     const entriesBehind = raft.lastIndex - matchIndex;
-    if (isHeard && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
-    if (isHeard && entriesBehind === 0) {
+    if (isReachable && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
+    if (isReachable && entriesBehind === 0) {
       throw new KvorumError('OVERLOADED', `the change is waiting for ${nodeId} to apply its log; retry`);
     }
-    const why = isHeard ? `it is ${entriesBehind} entries behind` : 'it is not responding';
+    const why = isReachable ? `it is ${entriesBehind} entries behind` : 'it is not responding';
     throw new KvorumError(
       'CONFLICT',
       `node ${nodeId} has not caught up (${why}): wait for it (kvorum member list), or remove it (kvorum member remove)`,
@@ -91,11 +91,11 @@ export class AutoPromoter {
     const [next] = this.expected.values();
     if (next === undefined || !isSettled(this.context)) return;
     this.expected.delete(next.name);
-    const { heardMs, ...node } = next;
+    const { lastContactMs, ...node } = next;
     const { env, view } = this.context;
     // An old handshake must not overwrite the address of a member, which may have moved since.
     const isMember = memberWith(view.current, node.instanceId) !== undefined;
-    if (isMember || env.clock.nowMs() - heardMs > expectedMs) return;
+    if (isMember || env.clock.nowMs() - lastContactMs > expectedMs) return;
     this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
   }
 
@@ -110,8 +110,8 @@ export class AutoPromoter {
       this.rounds.note(peer, appliedIndex, raft.appliedIndex, nowMs);
       if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
     }
-    const newcomers = waiting.filter(({ role }) => role === 'newcomer');
-    const ready = newcomers.filter(({ nodeId }) => this.rounds.isReady(nodeId));
+    const learners = waiting.filter(({ role }) => role === 'newcomer');
+    const ready = learners.filter(({ nodeId }) => this.rounds.isReady(nodeId));
     const nodeIds = nextVoters(ready, raft.configuration.voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
   }

@@ -48,7 +48,7 @@ type Join = Extract<MemberChange, { kind: 'join' }>;
 export interface LeaderView {
   readonly wallMs: number;
   /** Whether the leader has heard from the member recently. Always true for the leader itself. */
-  isHeard(nodeId: NodeId): boolean;
+  isReachable(nodeId: NodeId): boolean;
   /** Whether the member is catching up after a repair and cannot vote yet. */
   isCatchingUp(nodeId: NodeId): boolean;
   /**
@@ -320,10 +320,10 @@ function withReachableMajority(
   next: ClusterMembers,
   leaderView: LeaderView,
 ): ClusterMembers {
-  const displaced = displacedVoters(now, next, leaderView).filter((nodeId) => leaderView.isHeard(nodeId));
+  const displaced = displacedVoters(now, next, leaderView).filter((nodeId) => leaderView.isReachable(nodeId));
   if (displaced.length === 0) return next;
   const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
-  const down = voters.filter((nodeId) => !leaderView.isHeard(nodeId) || leaderView.isCatchingUp(nodeId));
+  const down = voters.filter((nodeId) => !leaderView.isReachable(nodeId) || leaderView.isCatchingUp(nodeId));
   const left = voters.filter((nodeId) => !down.includes(nodeId) && !displaced.includes(nodeId));
   if (2 * left.length > voters.length) return next;
   const advice =
@@ -338,7 +338,7 @@ function withReachableMajority(
  * Throws unless both majorities are reachable now. A change that cannot be committed would block every later
  * entry.
  */
-function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: LeaderView): ClusterMembers {
+function withMajorities(next: ClusterMembers, { isReachable, isCatchingUp }: LeaderView): ClusterMembers {
   const after = next.members.filter(({ role }) => role === 'voter' || role === 'joining');
   if (after.length > membersMax) {
     throw new KvorumError(
@@ -352,7 +352,7 @@ function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: LeaderV
     [after, 'after'],
   ] as const) {
     const missing = voters.flatMap(({ nodeId }) => {
-      if (!isHeard(nodeId)) return [`${nodeId} is not responding`];
+      if (!isReachable(nodeId)) return [`${nodeId} is not responding`];
       return isCatchingUp(nodeId) ? [`${nodeId} is recovering from disk corruption`] : [];
     });
     if (voters.length - missing.length > voters.length / 2) continue;

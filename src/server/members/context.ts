@@ -41,7 +41,7 @@ export function isSettled({ raft }: Pick<MemberChangesContext, 'raft'>): boolean
  */
 export function recentlyActive(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
-  const heard = new Map(raft.progress().map(({ peer, heardMs }) => [peer, heardMs]));
+  const heard = new Map(raft.progress().map(({ peer, lastContactMs }) => [peer, lastContactMs]));
   const sinceMs = env.clock.nowMs() - silentMsMax(context);
   return (peer) => peer === nodeId || (heard.get(peer) ?? -Infinity) >= sinceMs;
 }

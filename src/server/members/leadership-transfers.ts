@@ -111,14 +111,14 @@ export class LeadershipTransfers {
       );
       return;
     }
-    const isHeard = recentlyActive(this.context)(to);
-    if (isHeard && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
+    const isReachable = recentlyActive(this.context)(to);
+    if (isReachable && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
       // The request or its response may have been lost.
       probeApplied(this.context, to);
       return;
     }
     this.preparing.delete(transfer);
-    const why = isHeard ? 'it is behind in applying the log' : 'it is not responding';
+    const why = isReachable ? 'it is behind in applying the log' : 'it is not responding';
     const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
     caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }

@@ -32,7 +32,7 @@ export type MemberRequest = MembersRequest | ChangeMemberRequest | JoinRequest;
 interface ChangeRequester {
   readonly caller: Caller;
   readonly requestId: number;
-  answer(): ResponseFrame;
+  respond(): ResponseFrame;
 }
 
 interface Pending extends ChangeRequester {
@@ -104,7 +104,7 @@ export class MemberChanges {
     if (this.pending.length > 0 && isSettled(this.context)) {
       const done = this.pending.filter(({ index }) => index <= raft.configurationIndex);
       this.pending = this.pending.filter(({ index }) => index > raft.configurationIndex);
-      for (const { caller, answer } of done) caller.respond(answer());
+      for (const { caller, respond } of done) caller.respond(respond());
     }
     this.transfers.check();
     this.promoter.check();
@@ -129,7 +129,7 @@ export class MemberChanges {
     const requester: ChangeRequester = {
       caller,
       requestId,
-      answer: () => ({ kind: 'memberChanged', requestId }),
+      respond: () => ({ kind: 'memberChanged', requestId }),
     };
     switch (frame.change) {
       case 'promote':
@@ -178,13 +178,13 @@ export class MemberChanges {
       );
     }
     const token = { tokenId, expiresMs };
-    const answer = (): ResponseFrame => ({
+    const respond = (): ResponseFrame => ({
       kind: 'joined',
       requestId,
       ...seal(this.membershipOf(instanceId)),
     });
     const change = { kind: 'join', name, instanceId, address, isLearner, replaces, token } as const;
-    this.submit(change, { caller, requestId, answer });
+    this.submit(change, { caller, requestId, respond });
   }
 
   /** Proposes the change, or throws if it is not allowed. Responds immediately if it is already in effect. */
@@ -204,11 +204,11 @@ export class MemberChanges {
   /** Returns the index of the entry, or `undefined` if nothing has to change. */
   private propose(change: MemberChange): LogIndex | undefined {
     const { loop, view, env, peers } = this.context;
-    const underWay = 'another membership change is in progress; retry';
-    if (!isSettled(this.context)) throw new KvorumError('OVERLOADED', underWay);
+    const inProgressMessage = 'another membership change is in progress; retry';
+    if (!isSettled(this.context)) throw new KvorumError('OVERLOADED', inProgressMessage);
     const leaderView = {
       wallMs: env.clock.wallMs(),
-      isHeard: recentlyActive(this.context),
+      isReachable: recentlyActive(this.context),
       isCatchingUp: (peer: string) => peers.isCatchingUp(peer),
       addressOf: (peer: string) => view.addressOf(peer),
     };
@@ -222,7 +222,9 @@ export class MemberChanges {
     if (result?.reason === 'notLeader' || result === undefined) this.checkIsLeader();
     throw new KvorumError(
       'OVERLOADED',
-      result?.reason === 'changing' ? underWay : 'the log cannot accept more entries right now; retry',
+      result?.reason === 'changing'
+        ? inProgressMessage
+        : 'the log cannot accept more entries right now; retry',
     );
   }
 
@@ -238,10 +240,10 @@ export class MemberChanges {
     const sinceMs = env.clock.nowMs() - responseHeartbeats * config.raft.heartbeatIntervalMs;
     const { voters, outgoingVoters } = votersOf(next);
     const responsive = new Set([nodeId]);
-    for (const { peer, hasAnswered, heardMs } of raft.progress()) {
+    for (const { peer, hasResponded, lastContactMs } of raft.progress()) {
       if (outgoingVoters !== undefined && peers.isCatchingUp(peer)) continue;
       if (!peers.isUp(peer) || !dialed.includes(peer)) continue;
-      if (hasAnswered && heardMs >= sinceMs) responsive.add(peer);
+      if (hasResponded && lastContactMs >= sinceMs) responsive.add(peer);
     }
     for (const voter of displaced) responsive.delete(voter);
     for (const half of [voters, outgoingVoters ?? voters]) {

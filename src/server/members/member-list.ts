@@ -26,7 +26,7 @@ function warningOf(
   { nodeId, role, replaces }: ClusterMember,
   progress: PeerProgress | undefined,
 ): string {
-  const silentMs = context.env.clock.nowMs() - (progress?.heardMs ?? -Infinity);
+  const silentMs = context.env.clock.nowMs() - (progress?.lastContactMs ?? -Infinity);
   if (silentMs > silentMsMax(context)) {
     const since = Number.isFinite(silentMs) ? ` for ${Math.round(silentMs / 1_000)} s` : '';
     return `not responding${since}`;

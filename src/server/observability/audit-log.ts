@@ -27,13 +27,13 @@ export class AuditLog {
   constructor(options: AuditLogOptions) {
     const { level, output, clock, timers } = options;
     this.options = options;
-    const onRoom = (records: number): void =>
+    const onDrain = (records: number): void =>
       this.write(
         levels.warn,
         { event: 'auditRecordsLost', records, msg: `${records} audit records were dropped` },
         true,
       );
-    this.sink = new LogSink({ output, clock, timers, onRoom });
+    this.sink = new LogSink({ output, clock, timers, onDrain });
     this.observe = Object.assign((decision: AccessDecision) => this.record(decision), {
       ignoresAllowed: level !== 'all',
       ignoresWrites: level === 'denied',

@@ -19,7 +19,7 @@ export interface LogSinkOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Called when the buffer has space again, with the number of lines dropped since the last call. */
-  onRoom(lines: number): void;
+  onDrain(lines: number): void;
 }
 
 export const logBufferBytesMax = 1_048_576;
@@ -186,7 +186,7 @@ export class LogSink {
     if (this.unreportedLines === 0 || this.bytes > logBufferBytesMax / 2) return;
     const lines = this.unreportedLines;
     this.unreportedLines = 0;
-    this.options.onRoom(lines);
+    this.options.onDrain(lines);
   }
 
   private discardAll(): void {

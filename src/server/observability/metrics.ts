@@ -14,7 +14,7 @@ import type { CertificateReloader } from './cert-reloader.js';
 /** The objects that metrics are read from. */
 export interface MetricSource {
   readonly node: ServerNode;
-  readonly entrance: {
+  readonly listeners: {
     readonly isOpen: boolean;
     readonly certificates: Pick<CertificateReloader, 'leftMs' | 'authorities'> | undefined;
   };
@@ -121,7 +121,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, clock }) =>
-      ofFollowers(raft, ({ heardMs }) => Math.max(0, clock.nowMs() - heardMs) / 1_000),
+      ofFollowers(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
   },
   kvorum_raft_follower_round_trip_seconds: {
     type: 'gauge',
@@ -312,7 +312,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Memory budget for data: the configured value, or else the sum of its parts.',
     unit: 'bytes',
     from: 'server/config',
-    read: ({ node }) => node.memoryFigures.budgetBytes,
+    read: ({ node }) => node.memoryStats.budgetBytes,
   },
   kvorum_memory_part_max_bytes: {
     type: 'gauge',
@@ -320,7 +320,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'server/config',
     labelName: 'part',
-    read: ({ node }) => labelled(node.memoryFigures.bytesMax),
+    read: ({ node }) => labelled(node.memoryStats.bytesMax),
   },
   kvorum_memory_part_used_bytes: {
     type: 'gauge',
@@ -328,7 +328,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'kv, raft',
     labelName: 'part',
-    read: ({ node }) => labelled(node.memoryFigures.usedBytes),
+    read: ({ node }) => labelled(node.memoryStats.usedBytes),
   },
   kvorum_http_responses_total: {
     type: 'counter',
@@ -344,7 +344,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: '1 while this node listens on a non-loopback address without client authentication.',
     unit: '1',
     from: 'server',
-    read: ({ entrance }) => Number(entrance.isOpen),
+    read: ({ listeners }) => Number(listeners.isOpen),
   },
   kvorum_certificate_left_seconds: {
     type: 'gauge',
@@ -352,7 +352,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'seconds',
     from: 'server/observability',
     labelName: 'certificate',
-    read: ({ entrance: { certificates } }) =>
+    read: ({ listeners: { certificates } }) =>
       certificates === undefined
         ? []
         : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.authorities].map(
@@ -499,9 +499,9 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'server/snapshots',
     labelName: 'direction',
-    read: ({ node: { snapshotFigures } }) => [
-      { label: 'sent', value: snapshotFigures.bytesSent },
-      { label: 'received', value: snapshotFigures.bytesReceived },
+    read: ({ node: { snapshotStats } }) => [
+      { label: 'sent', value: snapshotStats.bytesSent },
+      { label: 'received', value: snapshotStats.bytesReceived },
     ],
   },
   kvorum_log_lines_lost_total: {

@@ -27,8 +27,8 @@ export class NodeLog {
     this.report = (event) => {
       if (!this.hasEnded) this.events.write(event);
     };
-    const onRoom = (lines: number): void => this.report({ kind: 'logLinesLost', lines });
-    this.sink = new LogSink({ ...world, output: openStandardError(), onRoom });
+    const onDrain = (lines: number): void => this.report({ kind: 'logLinesLost', lines });
+    this.sink = new LogSink({ ...world, output: openStandardError(), onDrain });
     this.events = new EventLog({ ...world, logger: createLogger(level, nodeId, this.sink) });
     process.on('exit', this.onExit);
   }

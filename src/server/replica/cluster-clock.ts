@@ -85,11 +85,11 @@ export class ClusterClock {
   }
 
   /**
-   * Advances time on a leader. A follower instead accumulates the time up to `leaderHeardMs`, when it last
+   * Advances time on a leader. A follower instead accumulates the time up to `leaderContactMs`, when it last
    * heard from its leader, for use if it is elected. Call it at least once per heartbeat.
    */
-  advance(leaderHeardMs: Millis = -Infinity): void {
-    const untilMs = this.isLeading ? this.clock.nowMs() : leaderHeardMs;
+  advance(leaderContactMs: Millis = -Infinity): void {
+    const untilMs = this.isLeading ? this.clock.nowMs() : leaderContactMs;
     if (untilMs <= this.countedUntilMs) return;
     const stepMs = Math.min(untilMs - this.countedUntilMs, this.stepMsMax);
     this.countedUntilMs = untilMs;

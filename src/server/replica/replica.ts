@@ -441,7 +441,7 @@ export class Replica implements LoopSink {
   }
 
   private tick(): void {
-    this.clusterClock.advance(this.raft.leaderHeardMs);
+    this.clusterClock.advance(this.raft.leaderContactMs);
     this.clusterClock.settle(this.raft.commitIndex);
     this.lease.check();
     this.freeSpace.check();

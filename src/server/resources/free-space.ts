@@ -93,10 +93,10 @@ export class FreeSpace {
     if (!isLow && !this.wal.isOverQuota) return undefined;
     const { operation } = command;
     if (!operationRules[operation.kind].growsStore(operation) && this.hasSpaceToDelete()) return undefined;
-    const place = isLow
+    const location = isLow
       ? 'the disk of the leader is nearly full'
       : 'the log of the leader is at wal.quotaBytes or low on disk space';
-    return new KvorumError('NO_SPACE', `${place}: delete data, free disk space, or raise the quota`);
+    return new KvorumError('NO_SPACE', `${location}: delete data, free disk space, or raise the quota`);
   }
 
   private lowDiskChanged(isLow: boolean): void {

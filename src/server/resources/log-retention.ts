@@ -79,8 +79,8 @@ export class LogRetention {
    */
   private liveMatchIndexes(): LogIndex[] {
     const { env, config, raft } = this.context;
-    const heardSinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMax;
-    const live = raft.progress().filter(({ heardMs }) => heardMs >= heardSinceMs);
+    const contactSinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMax;
+    const live = raft.progress().filter(({ lastContactMs }) => lastContactMs >= contactSinceMs);
     return live.map(({ matchIndex }) => matchIndex);
   }
 }

@@ -150,7 +150,7 @@ export class SnapshotSender {
     const peers = [...this.running.keys(), ...this.waiting, ...this.paused.keys()];
     this.close();
     this.options.timers.defer(() => {
-      for (const peer of peers) if (!this.isUnderWay(peer)) this.options.ended(peer, false);
+      for (const peer of peers) if (!this.isInProgress(peer)) this.options.ended(peer, false);
     });
   }
 
@@ -160,7 +160,7 @@ export class SnapshotSender {
     this.finished.clear();
   }
 
-  private isUnderWay(peer: NodeId): boolean {
+  private isInProgress(peer: NodeId): boolean {
     return this.running.has(peer) || this.waiting.has(peer) || this.paused.has(peer);
   }
 
@@ -232,7 +232,7 @@ export class SnapshotSender {
 
   /** Cancels the peer's running, queued or paused snapshot. Returns whether there was one. */
   private forget(peer: NodeId): boolean {
-    if (!this.isUnderWay(peer)) return false;
+    if (!this.isInProgress(peer)) return false;
     const outgoing = this.running.get(peer);
     if (outgoing !== undefined) {
       this.failedCount++;

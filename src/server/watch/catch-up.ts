@@ -71,7 +71,7 @@ export class WatchCatchUp {
     if (revision === 0) {
       // A read at revision 0 would mean the latest revision, so handle the empty store here.
       watcher.put(payloadOf([{ kind: 'entries', records: [], more: false }]));
-      this.begin(watcher, { kind: 'behind', place: { revision, sub: subMax } });
+      this.begin(watcher, { kind: 'behind', position: { revision, sub: subMax } });
       return;
     }
     const start = watcher.group.ranges[0]?.start ?? '';
@@ -105,7 +105,7 @@ export class WatchCatchUp {
   private schedule(watcher: Watcher): void {
     const { progress } = watcher;
     if (progress.kind === 'behind') {
-      const { revision, sub } = progress.place;
+      const { revision, sub } = progress.position;
       const liveThrough = this.options.liveThrough();
       if (revision > liveThrough) {
         this.ahead.add(watcher);
@@ -134,7 +134,7 @@ export class WatchCatchUp {
       const { progress } = watcher;
       switch (progress.kind) {
         case 'behind':
-          this.readHistory(watcher, progress.place);
+          this.readHistory(watcher, progress.position);
           break;
         case 'entries':
           this.readEntries(watcher, progress);
@@ -174,7 +174,7 @@ export class WatchCatchUp {
     const listeners = new Set<Watcher>(this.watchers.has(reader) && isAt(reader, from) ? [reader] : []);
     for (const watcher of this.watchers) {
       if (watcher.isBlocked || watcher.progress.kind !== 'behind') continue;
-      const { revision, sub } = watcher.progress.place;
+      const { revision, sub } = watcher.progress.position;
       // A read that starts within a revision serves only the watcher that triggered it.
       const isWithin = sub === subMax && revision >= from.revision && revision < found.through;
       if (isWithin && from.sub === subMax) listeners.add(watcher);
@@ -184,7 +184,7 @@ export class WatchCatchUp {
     for (const watcher of listeners) {
       // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !skipped.has(watcher)) {
-        watcher.progress = { kind: 'behind', place: { revision: found.through, sub: subMax } };
+        watcher.progress = { kind: 'behind', position: { revision: found.through, sub: subMax } };
       }
       this.schedule(watcher);
       if (!this.watchers.has(watcher)) caughtUp++;
@@ -216,7 +216,7 @@ export class WatchCatchUp {
     const last = records.at(-1);
     const isLast = !more && next === undefined;
     watcher.put(payloadOf([{ kind: 'entries', records, more: !isLast }]), progress);
-    if (isLast) watcher.progress = { kind: 'behind', place: { revision, sub: subMax } };
+    if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subMax } };
     else if (more && last !== undefined) watcher.progress = { ...progress, start: `${last.key}\x00` };
     else watcher.progress = { ...progress, rangeAt: rangeAt + 1, start: next?.start ?? '' };
     if (!watcher.hasCapacity) watcher.isBlocked = true;
@@ -237,5 +237,5 @@ export class WatchCatchUp {
 
 function isAt({ isBlocked, progress }: Watcher, { revision, sub }: HistoryPosition): boolean {
   if (isBlocked || progress.kind !== 'behind') return false;
-  return progress.place.revision === revision && progress.place.sub === sub;
+  return progress.position.revision === revision && progress.position.sub === sub;
 }

@@ -36,7 +36,7 @@ function hasLargeValue(frame: WatchFrame): boolean {
 /** One payload, and the history position that a watcher has reached after receiving it. */
 export interface Part {
   readonly payload: Payload;
-  readonly place: HistoryPosition;
+  readonly position: HistoryPosition;
   /** The index in the batch at which the next part starts. */
   readonly next: number;
 }
@@ -119,7 +119,7 @@ export class EventBatch {
     const deliveredRevision = at === versions.length ? this.through : revision;
     return {
       payload: payloadOf(frames),
-      place: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
+      position: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
       next: at,
     };
   }

@@ -147,7 +147,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     if (from === 'place') {
       watcher.put(payloadOf([{ kind: 'begun', revision }]));
       const position = { revision, sub: revision === 0 ? subMax : sub };
-      this.catchUp.begin(watcher, { kind: 'behind', place: position });
+      this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
     }
     watcher.cancelStart = this.options.awaitReadBarrier(() => {
@@ -256,11 +256,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private deliver(watcher: Watcher, batch: EventBatch, liveFrom: Behind | undefined): void {
     let progress = liveFrom ?? watcher.progress;
     if (progress.kind !== 'behind') return;
-    let at = batch.indexAfter(progress.place);
+    let at = batch.indexAfter(progress.position);
     while (at < batch.length && watcher.hasCapacity) {
-      const { payload, place: position, next } = batch.partFrom(at);
+      const { payload, position, next } = batch.partFrom(at);
       watcher.put(payload, progress);
-      progress = { kind: 'behind', place: position };
+      progress = { kind: 'behind', position };
       at = next;
     }
     watcher.isBlocked = at < batch.length;
@@ -373,23 +373,23 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Runs a read barrier when one is due, to check that this node is still up to date. */
   private confirm(): void {
     const { clock, confirmMs } = this.options;
-    const askedMs = clock.nowMs();
-    if (this.isConfirming || askedMs - this.confirmedFromMs < confirmMs) return;
+    const requestedMs = clock.nowMs();
+    if (this.isConfirming || requestedMs - this.confirmedFromMs < confirmMs) return;
     this.isConfirming = true;
     this.options.awaitReadBarrier(() => {
       this.isConfirming = false;
-      this.confirmedFromMs = askedMs;
+      this.confirmedFromMs = requestedMs;
     });
   }
 }
 
 function behind(revision: Revision): Behind {
-  return { kind: 'behind', place: { revision, sub: subMax } };
+  return { kind: 'behind', position: { revision, sub: subMax } };
 }
 
 /** The last revision delivered completely. 0 during a resync, because a partial state does not count. */
 function deliveredThrough(progress: Progress): Revision {
   if (progress.kind !== 'behind') return 0;
-  const { revision, sub } = progress.place;
+  const { revision, sub } = progress.position;
   return sub === subMax ? revision : Math.max(0, revision - 1);
 }

@@ -16,8 +16,8 @@ export type Progress =
   | { readonly kind: 'starting' }
   /** Synced: it has received everything that the hub has delivered, and gets changes as they are applied. */
   | { readonly kind: 'live' }
-  /** Unsynced: it has received everything through `place`, which may be ahead of this node. */
-  | { readonly kind: 'behind'; readonly place: HistoryPosition }
+  /** Unsynced: it has received everything through `position`, which may be ahead of this node. */
+  | { readonly kind: 'behind'; readonly position: HistoryPosition }
   /**
    * Resyncing: it is receiving the entries of its ranges at `revision`, next from key `start` of range
    * `rangeAt`.

@@ -34,7 +34,7 @@ export interface WatchSession {
   /** Microseconds of virtual time. */
   readonly openedUs: number;
   /** The position to resume after; `undefined` if the node chooses the start. */
-  readonly place: WatchPosition | undefined;
+  readonly position: WatchPosition | undefined;
   /** In arrival order. */
   readonly notes: WatchNote[];
   /** The number of batches read. Later ones were lost with the process. */

@@ -218,8 +218,8 @@ function simplifyOperations(plan: Plan): Plan[] {
     const isPlain = condition === 'any' && valueBytes <= ordinaryValueBytes && readsFirst !== true;
     if (isPlain) return [];
     const plain = { ...operation, condition: 'any' as const, valueBytes: ordinaryValueBytes };
-    const plainest = readsFirst === undefined ? plain : { ...plain, readsFirst: false };
-    return [{ ...plan, operations: plan.operations.with(i, plainest) }];
+    const simplest = readsFirst === undefined ? plain : { ...plain, readsFirst: false };
+    return [{ ...plan, operations: plan.operations.with(i, simplest) }];
   });
 }
 
@@ -245,9 +245,9 @@ function simplifyTimes(plan: Plan): Plan[] {
   return eachFault(plan, shorter);
 }
 
-function eachFault(plan: Plan, plainerOf: (fault: Fault) => Fault[]): Plan[] {
+function eachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Plan[] {
   return plan.faults.flatMap((fault, i) =>
-    plainerOf(fault).map((plainFault) => ({ ...plan, faults: plan.faults.with(i, plainFault) })),
+    simplerOf(fault).map((plainFault) => ({ ...plan, faults: plan.faults.with(i, plainFault) })),
   );
 }
 

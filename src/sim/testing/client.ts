@@ -16,7 +16,7 @@ export interface ClientContext {
   readonly time: VirtualTime;
   readonly calls: OpenCalls;
   /** Adds a line to the trace. */
-  readonly tell: (clientName: string, what: string) => void;
+  readonly trace: (clientName: string, what: string) => void;
   readonly isDisposed: () => boolean;
 }
 
@@ -33,14 +33,17 @@ export class AwaitedEngine extends ClientEngine {
   }
 
   protected override beginCall(request: EngineRequest, done: EngineDone): EngineDone {
-    const { time, tell, isDisposed } = this.testContext;
+    const { time, trace, isDisposed } = this.testContext;
     const description = describeRequest(request);
     time.begin();
-    tell(this.name, description);
+    trace(this.name, description);
     return (result) => {
       time.end();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
-      tell(this.name, `  ${description}: ${KvorumError.is(result) ? result.code : describeResponse(result)}`);
+      trace(
+        this.name,
+        `  ${description}: ${KvorumError.is(result) ? result.code : describeResponse(result)}`,
+      );
       done(isGone ? closedWith(result) : result);
     };
   }
@@ -54,9 +57,9 @@ export class AwaitedEngine extends ClientEngine {
   }
 
   override close(done: () => void): void {
-    const { time, tell } = this.testContext;
+    const { time, trace } = this.testContext;
     time.begin();
-    tell(this.name, 'closes');
+    trace(this.name, 'closes');
     super.close(() => {
       time.end();
       done();

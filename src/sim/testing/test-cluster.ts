@@ -433,7 +433,7 @@ export class TestCluster implements AsyncDisposable {
     return {
       time: this.#time,
       calls: this.#calls,
-      tell: (name, what) => this.#world.trace.add(name, what),
+      trace: (name, what) => this.#world.trace.add(name, what),
       isDisposed: () => this.#isDisposed,
     };
   }

@@ -45,7 +45,7 @@ export class Leaseholder {
   private readonly name: string;
   private readonly plan: LeaseholderPlan;
   private readonly client: StartedClient;
-  private readonly keeper: LeaseRenewer;
+  private readonly renewer: LeaseRenewer;
   private lease: OpenLease | undefined;
   /** Set while it believes that it holds the lock. */
   private holding: Holding | undefined;
@@ -55,7 +55,7 @@ export class Leaseholder {
     this.name = name;
     this.plan = plan;
     this.client = client;
-    this.keeper = new LeaseRenewer(client.engine);
+    this.renewer = new LeaseRenewer(client.engine);
     this.after(plan.atMs, () => this.begin());
   }
 
@@ -80,7 +80,7 @@ export class Leaseholder {
     if (this.isHealed) return;
     const { engine } = this.client;
     const { ttlMs } = this.plan;
-    const sent = engine.moment();
+    const sent = engine.readClocks();
     const id = engine.drawId();
     this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
       if (KvorumError.is(response)) return this.after(retryMs, () => this.begin());
@@ -90,7 +90,7 @@ export class Leaseholder {
         keys: () => Promise.resolve([]),
         ended: () => this.ended(),
       };
-      this.lease = new OpenLease(engine, this.keeper, calls, { id, ttlMs, sent });
+      this.lease = new OpenLease(engine, this.renewer, calls, { id, ttlMs, sent });
       this.takeLock(id);
     });
   }

@@ -83,7 +83,7 @@ export class Watcher {
   private open(): void {
     const { context, plan, position, client } = this;
     const { scheduler, healedMs } = context;
-    const session: WatchSession = { openedUs: scheduler.nowUs, place: position, notes: [], readCount: 0 };
+    const session: WatchSession = { openedUs: scheduler.nowUs, position, notes: [], readCount: 0 };
     this.session = session;
     this.record.lives.push(session);
     this.marked = 0;
@@ -158,7 +158,7 @@ export class Watcher {
       nodes: () => engine.nodes(),
       nowMs: () => engine.nowMs(),
       pause: (msMin, msMax, done) => engine.pause(msMin, msMax, done),
-      sawRevision: (revision) => engine.sawRevision(revision),
+      observeRevision: (revision) => engine.observeRevision(revision),
       openStream: (request, reader) => {
         const window = { ...request, creditBytes: this.plan.windowBytes };
         const stream = engine.openStream(window, this.recordingRejections(reader));

@@ -87,7 +87,7 @@ const sliceMs = 2;
  */
 const pauseMs = 6;
 /** After this long, pauses are skipped, because the apply loop may soon have to wait for the batch. */
-const hurryAfterMs = 1_000;
+const urgentAfterMs = 1_000;
 /** Operations between clock checks. */
 const clockCheckInterval = 64;
 
@@ -315,7 +315,7 @@ export class LevelStore implements OpenStore {
     let sliceBeganMs = beganMs;
     for (const operation of operations) {
       if (++count % clockCheckInterval === 0 && performance.now() - sliceBeganMs >= sliceMs) {
-        if (!isAwaited && sliceBeganMs - beganMs < hurryAfterMs) await pause();
+        if (!isAwaited && sliceBeganMs - beganMs < urgentAfterMs) await pause();
         else await nextTick();
         sliceBeganMs = performance.now();
       }

@@ -68,8 +68,8 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
       if ('revision' in ours) revision = Math.max(revision, ours.revision);
       const kind = 'refused' in theirs ? theirs.refused : operation.kind;
       met.set(kind, (met.get(kind) ?? 0) + 1);
-      const words = `seed ${seed}, operation ${number}: ${JSON.stringify(operation)}`;
-      expect(ours, words).toEqual(expectedOf(operation, theirs));
+      const message = `seed ${seed}, operation ${number}: ${JSON.stringify(operation)}`;
+      expect(ours, message).toEqual(expectedOf(operation, theirs));
     }
     // Every kind of outcome occurred, and most operations were not rejected.
     expect(Object.fromEntries(met)).toMatchObject({

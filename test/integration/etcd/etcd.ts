@@ -70,7 +70,7 @@ const firstRevision = 1;
 
 export interface EtcdWatch {
   /** All output up to revision `through`, which must change a watched key. */
-  told(through: number): Promise<WatchOutput[]>;
+  reported(through: number): Promise<WatchOutput[]>;
   close(): void;
 }
 
@@ -171,7 +171,7 @@ export class Etcd {
       return (JSON.parse(value) as WatchResponse).result;
     };
     if ((await next()).created !== true) throw new Error(`etcd opens no watch of ${JSON.stringify(wanted)}`);
-    const told = async (through: number): Promise<WatchOutput[]> => {
+    const reported = async (through: number): Promise<WatchOutput[]> => {
       const events: PlainEvent[] = [];
       while ((events.at(-1)?.[0] ?? 0) < through) {
         const response = await next();
@@ -180,7 +180,7 @@ export class Etcd {
       }
       return events;
     };
-    return { told, close: () => message.destroy() };
+    return { reported, close: () => message.destroy() };
   }
 
   /** The entries that a watch covers, at a revision. */

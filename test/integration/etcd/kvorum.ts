@@ -32,21 +32,21 @@ export async function runOnKvorum(kv: Kvorum, operation: Operation): Promise<Pla
 
 /** All output up to revision `through`, which must change a watched key. */
 export async function collectKvorumOutput(watch: Watch, through: number): Promise<WatchOutput[]> {
-  const told: WatchOutput[] = [];
+  const reported: WatchOutput[] = [];
   for (let revision = 0; revision < through;) {
     try {
       const { value, done } = await watch.next();
       if (done === true) throw new Error(`a watch ended before revision ${through}`);
       const { kind, events } = value;
       ({ revision } = value);
-      if (kind === 'changes') told.push(...events.map(plainEvent));
-      else told.push({ resync: revision, entries: events.flatMap(({ entry }) => listOf(entry)) });
+      if (kind === 'changes') reported.push(...events.map(plainEvent));
+      else reported.push({ resync: revision, entries: events.flatMap(({ entry }) => listOf(entry)) });
     } catch (error) {
       if (!KvorumError.is(error, 'COMPACTED')) throw error;
-      return [...told, { refused: 'COMPACTED' }];
+      return [...reported, { refused: 'COMPACTED' }];
     }
   }
-  return told;
+  return reported;
 }
 
 function plainEvent({ revision, key, entry, previous }: WatchEvent): PlainEvent {

@@ -30,7 +30,7 @@ interface Pair {
 }
 
 const refused: readonly WatchOutput[] = [{ refused: 'COMPACTED' }];
-const isRefused = (told: readonly WatchOutput[]): boolean => told.some((one) => 'refused' in one);
+const isRefused = (reported: readonly WatchOutput[]): boolean => reported.some((one) => 'refused' in one);
 
 /**
  * The known differences, with kvorum's output in each case. `resume` yields what an etcd user would fetch
@@ -79,11 +79,11 @@ class Comparison {
     const compareOne = async (pair: Pair): Promise<void> => {
       const { options, ours } = pair;
       const through = options.filter === 'puts' ? lastPut : lastDelete;
-      const told = await collectKvorumOutput(ours, through);
-      const expected = await this.expectedOf(pair, told, through);
-      expect(told, `seed ${seed}, through ${through}: ${JSON.stringify(options)}`).toEqual(expected);
-      this.met.events += told.filter((one) => Array.isArray(one)).length;
-      if (isRefused(told)) this.close(pair);
+      const reported = await collectKvorumOutput(ours, through);
+      const expected = await this.expectedOf(pair, reported, through);
+      expect(reported, `seed ${seed}, through ${through}: ${JSON.stringify(options)}`).toEqual(expected);
+      this.met.events += reported.filter((one) => Array.isArray(one)).length;
+      if (isRefused(reported)) this.close(pair);
     };
     await Promise.all([...this.pairs].map(compareOne));
   }
@@ -97,7 +97,7 @@ class Comparison {
     ours: readonly WatchOutput[],
     through: number,
   ): Promise<readonly WatchOutput[]> {
-    let expected: readonly WatchOutput[] = await pair.theirs.told(through);
+    let expected: readonly WatchOutput[] = await pair.theirs.reported(through);
     const resume = (): Promise<readonly WatchOutput[]> => this.resume(pair, ours, through);
     for (const { instead } of differences) expected = (await instead(pair, expected, resume)) ?? expected;
     if (pair.startsAtCompacted) this.met.startsAtCompacted++;
@@ -120,7 +120,7 @@ class Comparison {
     pair.theirs.close();
     pair.theirs = await this.etcd.watch({ ...options, startRevision: resync + 1 });
     this.met.resync++;
-    return [{ resync, entries }, ...(resync < through ? await pair.theirs.told(through) : [])];
+    return [{ resync, entries }, ...(resync < through ? await pair.theirs.reported(through) : [])];
   }
 
   private close(pair: Pair): void {

@@ -26,7 +26,7 @@ export interface Claim {
 export interface Round {
   readonly lease: LeaseState;
   /** Ends when no call wants an item any more, or the lease is lost. */
-  readonly patience: WaitScope;
+  readonly waitScope: WaitScope;
   /** How many items are wanted at this moment. */
   wanted(): number;
   onWaiting(): void;
@@ -93,7 +93,7 @@ export class Claimer {
    */
   async take(round: Round): Promise<void> {
     if (!this.#isContended) {
-      const view = await round.patience.race(this.readView(round.wanted()));
+      const view = await round.waitScope.race(this.readView(round.wanted()));
       if (view.freeCount > 0 && view.ahead.size === 0) {
         this.#isContended = !(await this.claim(view.free.slice(0, round.wanted()), round));
         return;
@@ -124,7 +124,7 @@ export class Claimer {
   }
 
   async #takeInOrder(round: Round): Promise<void> {
-    const { lease, patience: scope } = round;
+    const { lease, waitScope: scope } = round;
     const count = round.wanted();
     if (count === 0) return;
     const key = this.#keys.waitingKey(count, lease.id);
@@ -188,7 +188,7 @@ export class Claimer {
         // overtake at once.
         if (view.freeCount === 0) alarm.clear();
         else if (!alarm.isSet) alarm.set(engine.nowMs() + overtakeMs * Math.log2(1 + ahead));
-        const batch = await round.patience.race(nextOrStall(engine, watch));
+        const batch = await round.waitScope.race(nextOrStall(engine, watch));
         if (batch === undefined && isOverdue) return 'overdue';
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
         if (batch === 'stalled' || batch.kind === 'resync') return 'stale';

@@ -21,7 +21,7 @@ export interface DispatcherOptions {
   onRetired(): void;
 }
 
-interface Taker {
+interface Consumer {
   /** The `Queue` object on which `take` was called. */
   readonly owner: object;
   /**
@@ -41,11 +41,11 @@ const batchMax = 100;
 export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #claimer: Claimer;
-  readonly #waiting = new Set<Taker>();
+  readonly #waiting = new Set<Consumer>();
   /** Calls with `waitMs: 0`. */
-  readonly #trying = new Set<Taker>();
+  readonly #trying = new Set<Consumer>();
   /** The running `#serve` loop for `#waiting` and for `#trying`, if any. */
-  readonly #loops = new Map<Set<Taker>, Promise<void>>();
+  readonly #loops = new Map<Set<Consumer>, Promise<void>>();
   /** Open jobs, with the queue object that took each. */
   readonly #jobs = new Map<OpenJob, object>();
   readonly #housekeeping: Alarm;
@@ -59,31 +59,31 @@ export class Dispatcher {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     this.#claimer = new Claimer(options.kv, options.engine, options.keys);
-    this.#housekeeping = options.engine.alarm(() => void this.#keepHouse());
+    this.#housekeeping = options.engine.alarm(() => void this.#runHousekeeping());
   }
 
   /** Resolves with `undefined` only if `once` is set and no item is free. */
   take(owner: object, once: boolean, scope: WaitScope): Promise<OpenJob | undefined> {
-    const takers = once ? this.#trying : this.#waiting;
+    const consumers = once ? this.#trying : this.#waiting;
     return new Promise((resolve, reject) => {
-      const taker: Taker = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
-      takers.add(taker);
+      const consumer: Consumer = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
+      consumers.add(consumer);
       // A taker leaves its set in the same step in which it is settled, so no job goes to one that gave up.
-      scope.onEnd((error) => this.#dismiss(takers, [taker], error));
-      if (!this.#loops.has(takers)) this.#loops.set(takers, this.#serve(takers));
+      scope.onEnd((error) => this.#dismiss(consumers, [consumer], error));
+      if (!this.#loops.has(consumers)) this.#loops.set(consumers, this.#serve(consumers));
     });
   }
 
   /** Fails the calls of one queue object and gives back its jobs. */
   async dispose(owner: object, error: KvorumError): Promise<void> {
-    for (const takers of [this.#waiting, this.#trying]) {
+    for (const consumers of [this.#waiting, this.#trying]) {
       this.#dismiss(
-        takers,
-        [...takers].filter((taker) => taker.owner === owner),
+        consumers,
+        [...consumers].filter((consumer) => consumer.owner === owner),
         error,
       );
     }
-    const jobs = [...this.#jobs].flatMap(([job, taker]) => (taker === owner ? [job] : []));
+    const jobs = [...this.#jobs].flatMap(([job, consumer]) => (consumer === owner ? [job] : []));
     for (const job of jobs) job.abort(error);
     if (this.#waiting.size + this.#trying.size > 0 || jobs.length < this.#jobs.size) {
       await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
@@ -93,14 +93,14 @@ export class Dispatcher {
     }
   }
 
-  async #serve(takers: Set<Taker>): Promise<void> {
+  async #serve(consumers: Set<Consumer>): Promise<void> {
     // Calls that are made together are served together.
     await Promise.resolve();
-    while (takers.size > 0) {
-      const served = [...takers];
+    while (consumers.size > 0) {
+      const served = [...consumers];
       let lease: OpenLease | undefined;
       try {
-        if (takers === this.#trying) {
+        if (consumers === this.#trying) {
           await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#leased()));
         } else {
           lease = await this.#leased();
@@ -111,32 +111,32 @@ export class Dispatcher {
         if (KvorumError.is(error, 'LEASE_NOT_FOUND')) lease?.gone();
         else
           this.#dismiss(
-            takers,
+            consumers,
             served.filter(({ hasWaited }) => !hasWaited || !isTransient(error)),
             error,
           );
       }
     }
-    this.#loops.delete(takers);
+    this.#loops.delete(consumers);
     this.#scheduleHousekeeping();
   }
 
   async #waitForJobs(lease: OpenLease): Promise<void> {
-    const takers = this.#waiting;
-    if (takers.size === 0) return;
+    const consumers = this.#waiting;
+    if (consumers.size === 0) return;
     const scope = new WaitScope();
     this.#round = scope;
     try {
       scope.endWith(lease.signal, (cause) => cause as KvorumError);
       await this.#claimer.take({
         lease,
-        patience: scope,
-        wanted: () => Math.min(takers.size, batchMax),
+        waitScope: scope,
+        wanted: () => Math.min(consumers.size, batchMax),
         onWaiting: () => {
           this.#isWaiting = true;
-          for (const taker of takers) taker.hasWaited = true;
+          for (const consumer of consumers) consumer.hasWaited = true;
         },
-        onClaim: (claim) => this.#deliver(takers, claim, lease),
+        onClaim: (claim) => this.#deliver(consumers, claim, lease),
       });
     } finally {
       this.#isWaiting = false;
@@ -144,12 +144,13 @@ export class Dispatcher {
     }
   }
 
-  async #tryOnce(takers: readonly Taker[], leased: () => Promise<OpenLease>): Promise<void> {
+  async #tryOnce(consumers: readonly Consumer[], leased: () => Promise<OpenLease>): Promise<void> {
     for (let hasLost = false; ; hasLost = true) {
-      const left = takers.filter((taker) => this.#trying.has(taker));
+      const left = consumers.filter((consumer) => this.#trying.has(consumer));
       if (left.length === 0) return;
       const { free, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
-      for (const taker of left.slice(free.length)) if (this.#trying.delete(taker)) taker.resolve(undefined);
+      for (const consumer of left.slice(free.length))
+        if (this.#trying.delete(consumer)) consumer.resolve(undefined);
       if (free.length === 0) return;
       // After losing a race, start at a random position, to avoid the items that the other clients choose.
       const spare = Math.max(0, free.length - left.length);
@@ -160,23 +161,23 @@ export class Dispatcher {
     }
   }
 
-  #deliver(takers: Set<Taker>, claim: Claim, lease: OpenLease): void {
+  #deliver(consumers: Set<Consumer>, claim: Claim, lease: OpenLease): void {
     // If the lease has ended, the claim is deleted with it, and another worker may already have the item.
     if (!lease.isAlive) return;
     const job = new OpenJob(this.#options.kv, claim, lease, (ended) => {
       this.#jobs.delete(ended);
       this.#scheduleHousekeeping();
     });
-    const [taker] = takers;
-    this.#jobs.set(job, taker?.owner ?? this);
+    const [consumer] = consumers;
+    this.#jobs.set(job, consumer?.owner ?? this);
     this.#scheduleHousekeeping();
-    if (taker === undefined) return void job[Symbol.asyncDispose]();
-    takers.delete(taker);
-    taker.resolve(job);
+    if (consumer === undefined) return void job[Symbol.asyncDispose]();
+    consumers.delete(consumer);
+    consumer.resolve(job);
   }
 
-  #dismiss(takers: Set<Taker>, dismissed: readonly Taker[], error: unknown): void {
-    for (const taker of dismissed) if (takers.delete(taker)) taker.reject(error);
+  #dismiss(consumers: Set<Consumer>, dismissed: readonly Consumer[], error: unknown): void {
+    for (const consumer of dismissed) if (consumers.delete(consumer)) consumer.reject(error);
     if (this.#waiting.size === 0) this.#round?.stop(unwanted);
   }
 
@@ -209,7 +210,7 @@ export class Dispatcher {
     else if (!this.#housekeeping.isSet) this.#housekeeping.set(nowMs + (this.#lease?.ttlMs ?? lingerMs));
   }
 
-  async #keepHouse(): Promise<void> {
+  async #runHousekeeping(): Promise<void> {
     if (this.#isIdle) return this.#retire();
     const jobs = [...this.#jobs.keys()];
     if (jobs.length === 0) return;

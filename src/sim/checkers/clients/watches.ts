@@ -71,13 +71,13 @@ class WatchChecker {
    * Starts checking a new watcher process. `read` is the index in `own` up to which the previous process had
    * read.
    */
-  private begin({ place }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
+  private begin({ position }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
     this.set = undefined;
-    this.next = place === undefined ? undefined : this.indexAfter(place);
-    this.through = place === undefined ? 0 : place.revision - (place.sub === undefined ? 0 : 1);
+    this.next = position === undefined ? undefined : this.indexAfter(position);
+    this.through = position === undefined ? 0 : position.revision - (position.sub === undefined ? 0 : 1);
     if (isFirst || read === undefined || this.next === read) return undefined;
     return problem(
-      `resumes after revision ${place?.revision}, position ${place?.sub}, but its next unread event is ${describe(this.own[read])}`,
+      `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describe(this.own[read])}`,
     );
   }
 
@@ -224,8 +224,8 @@ class WatchChecker {
     for (let at = 0; at < Math.max(records.length, expected.length); at++) {
       const [record, fact] = [records[at], expected[at]];
       if (record?.key === fact?.key && isSame(record, fact)) continue;
-      const place = `entry ${at + 1} at revision ${revision}`;
-      return resync(`${place} is ${shown(record)}, not ${shown(fact)}`);
+      const position = `entry ${at + 1} at revision ${revision}`;
+      return resync(`${position} is ${shown(record)}, not ${shown(fact)}`);
     }
     return undefined;
   }

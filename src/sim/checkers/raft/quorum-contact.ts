@@ -19,7 +19,7 @@ interface Leadership {
    * When each voter was last heard from, by the leader's clock. Starts at the election or at the voter's
    * promotion.
    */
-  readonly heardMs: Map<NodeId, number>;
+  readonly lastContactMs: Map<NodeId, number>;
   /** The time of the leader's last step, and its timer deadline after that step. */
   steppedMs: number;
   deadlineMs: number;
@@ -55,7 +55,7 @@ export class QuorumContactChecker {
     if (known?.term !== raft.currentTerm) {
       this.leaderships.set(nodeId, {
         term: raft.currentTerm,
-        heardMs: new Map(votersOf(raft).map((voter) => [voter, input.now])),
+        lastContactMs: new Map(votersOf(raft).map((voter) => [voter, input.now])),
         steppedMs: input.now,
         deadlineMs: raft.deadlineMs,
         awakeMs: 0,
@@ -63,10 +63,10 @@ export class QuorumContactChecker {
       return;
     }
     for (const voter of votersOf(raft)) {
-      if (!known.heardMs.has(voter)) known.heardMs.set(voter, input.now);
+      if (!known.lastContactMs.has(voter)) known.lastContactMs.set(voter, input.now);
     }
     if (input.kind === 'message' && isFromFollower(input.message, known.term)) {
-      known.heardMs.set(input.message.from, input.now);
+      known.lastContactMs.set(input.message.from, input.now);
     }
     // Time past the deadline is caused by an overloaded event loop, so it does not count. That also holds if
     // this step is the late timer itself, and has postponed the next one.
@@ -84,10 +84,16 @@ export class QuorumContactChecker {
     }
   }
 
-  private checkSilence(raft: RaftView, nodeId: NodeId, { term, heardMs }: Leadership, now: number): void {
-    const isHeard = (voter: NodeId): boolean => now - (heardMs.get(voter) ?? now) <= this.silenceMsMax;
-    if (isMajority(raft.configuration, (voter) => voter === nodeId || isHeard(voter))) return;
-    const heard = votersOf(raft).filter((voter) => voter !== nodeId && isHeard(voter)).length;
+  private checkSilence(
+    raft: RaftView,
+    nodeId: NodeId,
+    { term, lastContactMs }: Leadership,
+    now: number,
+  ): void {
+    const isReachable = (voter: NodeId): boolean =>
+      now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
+    if (isMajority(raft.configuration, (voter) => voter === nodeId || isReachable(voter))) return;
+    const heard = votersOf(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;
     const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.silenceMsMax} ms`;
     this.violations.add('leaderWithoutQuorum', nodeId, message);
   }

@@ -52,7 +52,7 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
   for (const operation of operations) {
     const { call, ret, out } = operation;
     const own = new Map<string, number>();
-    const befores = new Map<string, number>();
+    const previousValues = new Map<string, number>();
     for (const step of operation.steps ?? []) {
       if (step.op !== 'increment' && step.op !== 'number') continue;
       const { k: key } = step;
@@ -64,10 +64,10 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
         if (out.st !== 'fail') counter.calls.push(call);
         if (out.st === 'ok' && ret !== null) counter.returns.push(ret);
       } else if (step.v !== undefined && out.st === 'ok') {
-        befores.set(key, step.v - incremented);
+        previousValues.set(key, step.v - incremented);
       }
     }
-    for (const [key, before] of befores) {
+    for (const [key, before] of previousValues) {
       counters.get(key)?.readings.push({ operation, before, own: own.get(key) ?? 0 });
     }
   }

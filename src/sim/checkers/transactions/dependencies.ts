@@ -145,14 +145,14 @@ function cycleFrom(
   isLeft: readonly boolean[],
   count: number,
 ): number[] | undefined {
-  const cameFrom = new Map<number, number>();
+  const predecessors = new Map<number, number>();
   for (let reached = [start]; reached.length > 0;) {
     const next: number[] = [];
     for (const from of reached) {
       for (const to of successors[from] ?? []) {
-        if (to === start) return pathTo(from, start, cameFrom).filter((one) => one < count);
-        if (isLeft[to] !== true || cameFrom.has(to)) continue;
-        cameFrom.set(to, from);
+        if (to === start) return pathTo(from, start, predecessors).filter((one) => one < count);
+        if (isLeft[to] !== true || predecessors.has(to)) continue;
+        predecessors.set(to, from);
         // Time nodes do not add to a cycle's length.
         (to < count ? next : reached).push(to);
       }
@@ -162,10 +162,10 @@ function cycleFrom(
   return undefined;
 }
 
-function pathTo(end: number, start: number, cameFrom: ReadonlyMap<number, number>): number[] {
+function pathTo(end: number, start: number, predecessors: ReadonlyMap<number, number>): number[] {
   const path = [end];
   for (let at = end; at !== start;) {
-    at = cameFrom.get(at) ?? start;
+    at = predecessors.get(at) ?? start;
     path.unshift(at);
   }
   return path;

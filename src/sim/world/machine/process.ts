@@ -99,8 +99,8 @@ export class VirtualProcess {
   private get monotonicUs(): number {
     const { localUs, frozen } = this;
     if (frozen === undefined) return localUs - this.lagUs;
-    const stoodUs = Math.max(0, Math.min(localUs, frozen.untilUs) - frozen.sinceUs);
-    if (localUs < frozen.untilUs) return localUs - stoodUs - this.lagUs;
+    const frozenUs = Math.max(0, Math.min(localUs, frozen.untilUs) - frozen.sinceUs);
+    if (localUs < frozen.untilUs) return localUs - frozenUs - this.lagUs;
     this.lagUs += frozen.untilUs - frozen.sinceUs;
     this.frozen = undefined;
     return localUs - this.lagUs;

@@ -193,8 +193,8 @@ export class Connection {
 
   /** Called when a route is restored. Held messages are delivered in one burst. */
   unblocked(): void {
-    const [forth, back] = this.directions;
-    if (forth.way.cuts === 0 && back.way.cuts === 0 && this.resetEvent !== undefined) {
+    const [forward, back] = this.directions;
+    if (forward.way.cuts === 0 && back.way.cuts === 0 && this.resetEvent !== undefined) {
       this.resetEvent.cancelled = true;
       this.resetEvent = undefined;
     }

@@ -12,7 +12,7 @@ import { readSource, type MutantBuilds } from './builds.js';
 
 export type Verdict = 'killed' | 'survived' | 'stale' | 'failed';
 
-export interface Hunted {
+export interface MutantResult {
   readonly id: string;
   readonly name: string;
   readonly verdict: Verdict;
@@ -25,14 +25,14 @@ export interface Hunted {
   /** The first violated invariant, the name of the test, or `hang` if a run did not finish. */
   readonly violation?: string;
   /** The violation's message, or why the mutant is stale or failed. */
-  readonly words?: string;
+  readonly message?: string;
   /** Seeds on which the unmutated build also violates an invariant. */
   readonly unsoundSeeds: readonly number[];
   readonly seconds: number;
 }
 
-export interface HuntOptions {
-  readonly workshop: MutantBuilds;
+export interface RunOptions {
+  readonly builds: MutantBuilds;
   readonly firstSeed: number;
   readonly seedsMax: number;
   /** A seed that killed it before. It is tried first. */
@@ -61,21 +61,21 @@ function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
 }
 
 /** Kills all running child processes. */
-export function killHunts(): void {
+export function stopMutantRuns(): void {
   for (const child of children) child.kill('SIGKILL');
   killTests();
 }
 
-export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted> {
+export async function runMutant(mutant: Mutant, options: RunOptions): Promise<MutantResult> {
   const { id, name } = mutant;
   const startedMs = performance.now();
   const unsoundSeeds: number[] = [];
-  const end = (verdict: Verdict, facts: Partial<Hunted> = {}): Hunted => ({
+  const end = (verdict: Verdict, facts: Partial<MutantResult> = {}): MutantResult => ({
     ...{ id, name, verdict, seeds: 0, unsoundSeeds },
     ...facts,
     seconds: Math.round((performance.now() - startedMs) / 100) / 10,
   });
-  const { workshop: builds, firstSeed, seedsMax, knownSeed } = options;
+  const { builds, firstSeed, seedsMax, knownSeed } = options;
   const ranges: [from: number, to: number][] = [[firstSeed, firstSeed + seedsMax]];
   if (knownSeed !== undefined) ranges.unshift([knownSeed, knownSeed + 1]);
   try {
@@ -85,12 +85,12 @@ export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted
     for (const [from, to] of ranges) {
       for (let next = from; next < to;) {
         const last = await runSeeds(directory, next, to - next, () => options.onProgress(mutant, ++seeds));
-        if (last === 'ended') return end('failed', { seeds, words: 'the child process ended by itself' });
+        if (last === 'ended') return end('failed', { seeds, message: 'the child process ended by itself' });
         const violation = last?.violation;
         if (last === undefined || violation === undefined) break;
         if (await once(`seed ${last.seed}`, () => isSound(builds, last.seed))) {
-          const { id: promise, message: words } = violation;
-          return end('killed', { seeds, seed: last.seed, violation: promise, words });
+          const { id: promise, message } = violation;
+          return end('killed', { seeds, seed: last.seed, violation: promise, message });
         }
         unsoundSeeds.push(last.seed);
         next = last.seed + 1;
@@ -99,18 +99,18 @@ export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted
     return end('survived', { seeds });
   } catch (error) {
     if (!(error instanceof StaleMutantError)) throw error;
-    return end('stale', { words: error.message });
+    return end('stale', { message: error.message });
   } finally {
     builds.discard(mutant);
   }
 }
 
-async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdict, Partial<Hunted>]> {
+async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdict, Partial<MutantResult>]> {
   applyMutant(mutant, readSource);
   const outcome = await runTest(test, mutant.id);
   switch (outcome.kind) {
     case 'missing':
-      return ['failed', { words: `no test of ${test.file} that ran is called "${test.name}"` }];
+      return ['failed', { message: `no test of ${test.file} that ran is called "${test.name}"` }];
     case 'passed':
       return ['survived', {}];
     case 'failed': {
@@ -118,8 +118,8 @@ async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdi
         `${test.file} ${test.name}`,
         async () => (await runTest(test)).kind === 'passed',
       );
-      if (!isSound) return ['failed', { words: `"${test.name}" fails without the mutant, too` }];
-      return ['killed', { test: test.file, violation: test.name, words: outcome.words }];
+      if (!isSound) return ['failed', { message: `"${test.name}" fails without the mutant, too` }];
+      return ['killed', { test: test.file, violation: test.name, message: outcome.message }];
     }
     default:
       return assertNever(outcome);
@@ -150,17 +150,17 @@ function runSeeds(
     children.add(child);
     let last: SeedReport | undefined;
     let isHung = false;
-    const patience = setTimeout(() => {
+    const timeout = setTimeout(() => {
       isHung = true;
       child.kill('SIGKILL');
     }, seedTimeoutMs);
     child.on('message', (report: SeedReport) => {
       last = report;
-      patience.refresh();
+      timeout.refresh();
       onSeed();
     });
     child.once('close', (code) => {
-      clearTimeout(patience);
+      clearTimeout(timeout);
       children.delete(child);
       const seed = (last?.seed ?? first - 1) + 1;
       const violation = { id: 'hang', where: 'simulator', message: `seed ${seed} does not come to its end` };
