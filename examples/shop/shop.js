@@ -1,17 +1,18 @@
 // Starts a cluster and four services, places orders, and checks that stock, money and orders add up.
 //
-//   node examples/shop/shop.js [--chaos] [--seconds N] [--verbose]
+//   node examples/shop/shop.js [--chaos] [--access] [--seconds N] [--verbose]
 
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from 'kvorum';
+import { enableAccess } from './harness/access.js';
 import { audit } from './harness/audit.js';
 import { injectFaults } from './harness/chaos.js';
 import { Customers } from './harness/customers.js';
 import { Deployment } from './harness/deployment.js';
 
-const usage = 'usage: node examples/shop/shop.js [--chaos] [--seconds N] [--verbose]';
+const usage = 'usage: node examples/shop/shop.js [--chaos] [--access] [--seconds N] [--verbose]';
 const secondsMax = 3_600;
 /** The time limit for starting, and for finishing the open orders. */
 const waitMs = 180_000;
@@ -20,7 +21,13 @@ function parseOptions() {
   const flag = { type: 'boolean', default: false };
   try {
     const { values } = parseArgs({
-      options: { chaos: flag, verbose: flag, help: flag, seconds: { type: 'string', default: '20' } },
+      options: {
+        chaos: flag,
+        access: flag,
+        verbose: flag,
+        help: flag,
+        seconds: { type: 'string', default: '20' },
+      },
     });
     const seconds = Number(values.seconds);
     if (!(seconds >= 1 && seconds <= secondsMax)) {
@@ -50,9 +57,13 @@ async function untilReceiptsSent(kv, { orders }) {
   while ((await kv.count({ prefix: 'user/receipts/' })) < completed) await sleep(200);
 }
 
-async function run({ chaos, seconds, verbose }) {
-  const endpoints = await inTime('starting the processes', deployment.start(verbose));
-  const kv = await connect({ endpoints, endpointsOnly: true, timeoutMs: waitMs });
+async function run({ chaos, access, seconds, verbose }) {
+  const endpoints = await inTime('starting the nodes', deployment.startNodes(verbose));
+  const client = { endpoints, endpointsOnly: true, timeoutMs: waitMs };
+  const tokens = access ? await enableAccess(client) : {};
+  const users = await inTime('starting the services', deployment.startServices(tokens, verbose));
+  if (access) print(`the services run as the users ${users.join(', ')}; KVORUM_TOKEN=${tokens.admin}`);
+  const kv = await connect({ ...client, token: tokens.admin });
   const customers = new Customers();
   await inTime('filling the shop', customers.prepare(kv));
   print(`the shop is open for ${seconds} s; KVORUM_ENDPOINTS=${endpoints.join(',')}`);

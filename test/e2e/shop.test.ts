@@ -1,8 +1,11 @@
 // Runs examples/shop under chaos, and changes three keys behind its back to prove that its audit can fail.
+// Runs it again with access control.
 
 import { afterAll, expect, test } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import { waitTimeoutMs } from '../waiting.js';
 import { root } from './doc-examples.js';
-import { cleanUpAll, connectTo, pressCtrlC, startProgram, untilPrints } from './processes.js';
+import { cleanUpAll, connectTo, onCleanup, pressCtrlC, startProgram, untilPrints } from './processes.js';
 
 afterAll(cleanUpAll);
 
@@ -37,6 +40,51 @@ test('after chaos, the audit of the shop finds three planted errors and no other
     ['revenue', 7],
   ]);
   expect(code).toBe(1);
+});
+
+test('with --access, the shop adds up although no service can reach the keys of another', async () => {
+  const args = [script, '--access', '--seconds', '3600'];
+  const shop = startProgram(process.execPath, args, { cwd: root, ownGroup: true });
+  const opened = /as the users (.+); KVORUM_TOKEN=(\S+)\n.*KVORUM_ENDPOINTS=(\S+)\n/;
+  await untilPrints(shop, opened);
+  const [, users, adminToken, endpoints = ''] = opened.exec(shop.stdout()) ?? [];
+  expect(users).toBe('user, order, inventory, payment');
+  const connectWith = async (token: string | undefined) => {
+    const kv = await connect({
+      endpoints: endpoints.split(','),
+      token,
+      lazy: true,
+      timeoutMs: waitTimeoutMs,
+    });
+    onCleanup(() => kv.close());
+    return kv;
+  };
+  const denied = { code: 'DENIED' };
+  await expect((await connectWith(undefined)).get('payment/revenue')).rejects.toMatchObject(denied);
+
+  const admin = await connectWith(adminToken);
+  const names = ['user', 'order', 'inventory', 'payment'];
+  for (const name of names) {
+    const kv = await connectWith((await admin.access.createToken(name)).token);
+    await kv.get(`${name}/probe`);
+    for (const other of names.filter((each) => each !== name)) {
+      await expect(kv.get(`${other}/probe`)).rejects.toMatchObject(denied);
+      for (const prefix of [
+        `${other}/`,
+        `${other}/events/e/`,
+        `${other}/events/c/other/`,
+        `services/${other}/`,
+      ]) {
+        await expect(kv.put(`${prefix}probe`, '')).rejects.toMatchObject(denied);
+      }
+    }
+  }
+  pressCtrlC(shop);
+
+  const { code, stdout, stderr } = await shop.result;
+  expect(stderr).toBe('');
+  expect(stdout).toMatch(/^ok +orders: \d+ placed = [1-9]\d* completed.*\nok +stock.*\nok +money/m);
+  expect(code).toBe(0);
 });
 
 test('the shop rejects a bad duration', async () => {

@@ -14,18 +14,22 @@ export class Child {
     this.onCrash = onCrash;
   }
 
-  /** Resolves when the process listens. A restart uses the settings of the first start. */
+  /** Resolves with the message that the process sends when it listens. A restart uses the settings of the first start. */
   start(settings = this.settings) {
     this.settings = settings;
+    // Other users of the machine can read a process's arguments, so the token goes in the environment.
+    const { token, ...rest } = settings;
+    const env = { ...process.env, KVORUM_TOKEN: token };
     // In its own process group, the child survives Ctrl-C and can finish the open orders.
-    const child = fork(this.script, [JSON.stringify({ name: this.name, ...settings })], { detached: true });
+    const child = fork(this.script, [JSON.stringify({ name: this.name, ...rest })], { env, detached: true });
     this.#process = child;
     child.on('exit', (code, signal) => {
       this.port = undefined;
       if (!child.killed) this.onCrash(new Error(`${this.name} exited unexpectedly with ${signal ?? code}`));
     });
-    return once(child, 'message').then(([{ port }]) => {
-      if (!child.killed) this.port = port;
+    return once(child, 'message').then(([message]) => {
+      if (!child.killed) this.port = message.port;
+      return message;
     });
   }
 

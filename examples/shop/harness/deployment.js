@@ -17,10 +17,9 @@ export class Deployment {
     this.services = children(['user', 'order', 'inventory', 'payment'], '../services/main.js');
   }
 
-  /** Resolves with the cluster's endpoints once every process listens. */
-  async start(verbose) {
-    const linksToNodes = (from) => Promise.all(this.nodes.map((node) => this.#link(from, node)));
-    const endpoints = await linksToNodes('outside');
+  /** Resolves with the cluster's endpoints once every node listens. */
+  async startNodes(verbose) {
+    const endpoints = await this.#linksToNodes('outside');
     await Promise.all(
       this.nodes.map(async (node, index) => {
         // Each node has its own addresses for its peers, so that one pair can be cut.
@@ -32,19 +31,28 @@ export class Deployment {
         await node.start({ members, dataDirectory: join(this.#directory, node.name), verbose });
       }),
     );
-    await Promise.all(
+    return endpoints;
+  }
+
+  /** Resolves with the user that each service connected as, once all of them listen. */
+  startServices(tokens, verbose) {
+    return Promise.all(
       this.services.map(async (service) => {
         const address = await this.#link('callers', service);
-        await service.start({ address, endpoints: await linksToNodes(service.name), verbose });
+        const endpoints = await this.#linksToNodes(service.name);
+        return (await service.start({ address, endpoints, verbose, token: tokens[service.name] })).user;
       }),
     );
-    return endpoints;
   }
 
   /** Kills every process and deletes the data. */
   async stop() {
     await Promise.all([...this.services, ...this.nodes].map((child) => child.kill()));
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  #linksToNodes(from) {
+    return Promise.all(this.nodes.map((node) => this.#link(from, node)));
   }
 
   async #link(from, to) {
