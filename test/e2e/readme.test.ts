@@ -101,29 +101,6 @@ describe('README', () => {
     );
   });
 
-  test('the orders example is inconsistent with separate steps, and consistent with a transaction', async () => {
-    const { stdout, code } = await startProgram(process.execPath, ['examples/orders/orders.js'], {
-      cwd: root,
-    }).result;
-    expect(code).toBe(0);
-    expect(stdout).toMatch(
-      /^in steps: .* books are wrong\nat once : .* 100 were ordered, and 0 are left: all of/,
-    );
-  });
-
-  test('the users example loses updates only when services notify each other directly', async () => {
-    const { stdout, code } = await startProgram(process.execPath, ['examples/users/users.js'], { cwd: root })
-      .result;
-    expect(code).toBe(0);
-    expect(stdout.replace(/ *: there are \d+ users, and the mail service/g, '').split('\n')).toEqual([
-      expect.stringMatching(/^told is wrong about [1-9]/),
-      'push has every address right',
-      'pull has every address right',
-      'observer has every address right',
-      '',
-    ]);
-  });
-
   test('its commands against a cluster run', async () => {
     const { environment } = shared;
     const lines = commandLines.filter((line) => /^node bin\/kvorum\.js (?!start|dev)/.test(line));

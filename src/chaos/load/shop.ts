@@ -183,10 +183,7 @@ export class ShopClient {
   }
 }
 
-/**
- * The same transaction as `examples/orders/ordering.js`, which a test verifies. Returns whether the item was
- * in stock.
- */
+/** Takes one item from the stock and records the order. Returns whether the item was in stock. */
 export async function orderWithin(
   scope: TransactionScope,
   keys: { readonly stock: string; readonly order: string },
