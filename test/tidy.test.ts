@@ -70,7 +70,15 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
     files: [storeLimits, formatLevels, ...accessFormat],
-    modules: ['node:async_hooks', 'node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
+    modules: [
+      'node:async_hooks',
+      'node:crypto',
+      'node:diagnostics_channel',
+      'node:fs',
+      'node:tls',
+      'ws',
+      'msgpackr',
+    ],
   },
   kit: { code: ['base', 'client'], modules: ['node:crypto'] },
   gateway: {

@@ -11,7 +11,7 @@ import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
 import { isFinalRejection } from './engine/final-rejection.js';
 
-interface CallContext {
+export interface CallContext {
   readonly operation: string;
   readonly key?: string;
   readonly start?: string;
@@ -146,7 +146,7 @@ const callNames = new Map<string, string>([
 ]);
 
 /** The operation and keys of a request, for `details`. */
-function contextOf(request: EngineRequest): CallContext {
+export function contextOf(request: EngineRequest): CallContext {
   const context = request.kind === 'write' ? request.operation : request;
   const operation = callNames.get(context.kind) ?? context.kind;
   if ('key' in context) return { operation, key: formatKey(context.key) };

@@ -96,6 +96,7 @@ import type {
   WriteStep,
 } from './transactions/types.js';
 import { batchOf, getsOf, outcomeOf, transactionOf, writes } from './transactions/operations.js';
+import { isTraced, traceRequest } from './tracing.js';
 import { Updates } from './update.js';
 import { queryOf } from './watch/arguments.js';
 import { changesAfter, changesPageOf } from './watch/changes-since.js';
@@ -696,9 +697,11 @@ export class KvorumClient implements Kvorum {
   ): Promise<EngineResponses[Kind] | KvorumError> {
     const timeoutMs = check.timeoutOf(options.timeoutMs, this.#timeoutMs);
     const signal = check.signalOf(options.signal);
-    return new Promise((resolve) => {
+    const pending = new Promise<EngineResponses[Kind] | KvorumError>((resolve) => {
       if (signal === undefined) this.#engine.submit(request, timeoutMs, resolve as EngineDone);
       else submitAbortable(this.#engine, request, timeoutMs, signal, resolve as EngineDone);
     });
+    if (isTraced()) traceRequest(request, pending);
+    return pending;
   }
 }

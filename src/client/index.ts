@@ -103,6 +103,7 @@ export type {
   WatchEvent,
   WatchStatus,
 } from './watch/types.js';
+export type { RequestTrace } from './tracing.js';
 export type { Change, Difference, UndoResult } from './history/types.js';
 export type {
   AppendStep,

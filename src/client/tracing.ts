@@ -1,0 +1,72 @@
+// Publishes the client's requests on the tracing channel `kvorum.request` of node:diagnostics_channel. Messages
+// identify the operation and its keys. They never contain values, passwords or tokens.
+
+import { tracingChannel } from 'node:diagnostics_channel';
+import { KvorumError } from '../base/errors.js';
+import { callError, conflictError, contextOf } from './call-errors.js';
+import type { EngineRequest, EngineResult } from './engine/requests.js';
+
+/** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
+export interface RequestTrace {
+  /** Such as `get`, `put`, `delete`, `range` or `transaction`: the `details.operation` of the request's errors. */
+  readonly operation: string;
+  /** The key of a single-key request, escaped and truncated to 100 characters. */
+  readonly key?: string;
+  /** The first key of a range, in the same form. */
+  readonly start?: string;
+  /** The exclusive end of a range, if it has one. */
+  readonly end?: string;
+  /** Set from `asyncStart` on if the request succeeded. `revision` is absent if the response has none. */
+  readonly result?: { readonly revision?: number };
+  /** Set from `error` on if the request failed, or its condition did not hold. */
+  readonly error?: KvorumError;
+}
+
+const channel = tracingChannel<unknown, RequestTrace>('kvorum.request');
+const { start, end, asyncStart, asyncEnd, error: failure } = channel;
+
+/** Whether any event has a subscriber. Not every runtime has `hasSubscribers` on the tracing channel itself. */
+export function isTraced(): boolean {
+  return (
+    start.hasSubscribers ||
+    end.hasSubscribers ||
+    asyncStart.hasSubscribers ||
+    asyncEnd.hasSubscribers ||
+    failure.hasSubscribers
+  );
+}
+
+/**
+ * Publishes the events of `tracePromise` for a request that was just submitted. That function cannot be used here: it would publish the
+ * whole response, and the engine's errors arrive as results.
+ */
+export function traceRequest(request: EngineRequest, pending: Promise<EngineResult | KvorumError>): void {
+  const trace: { -readonly [Field in keyof RequestTrace]: RequestTrace[Field] } = contextOf(request);
+  const settle = (result: EngineResult | KvorumError): void => {
+    const error = errorOf(request, result);
+    if (error === undefined) {
+      trace.result =
+        'revision' in result && typeof result.revision === 'number' ? { revision: result.revision } : {};
+    } else {
+      trace.error = error;
+      failure.publish(trace);
+    }
+    asyncStart.publish(trace);
+    asyncEnd.publish(trace);
+  };
+  // The engine runs outside the bound stores, because its timers and sockets outlive the request
+  // and would keep its context alive.
+  start.runStores(trace, () => {
+    // This reaction is registered first, so the trace ends before the caller continues.
+    void pending.then(settle);
+    end.publish(trace);
+  });
+}
+
+function errorOf(request: EngineRequest, result: EngineResult | KvorumError): KvorumError | undefined {
+  if (result instanceof KvorumError) return callError(result, request);
+  if (request.kind !== 'write' || result.kind !== 'written' || result.code === 'OK') return undefined;
+  // A `ConflictError` holds the current value.
+  const { code, message, outcome, details } = conflictError(request.operation, result);
+  return new KvorumError(code, message, { outcome, details });
+}
