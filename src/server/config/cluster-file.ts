@@ -16,6 +16,7 @@ import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
 import { auditFields, type AuditConfig } from './audit.js';
+import { cgroupMemoryLimit } from './cgroup.js';
 import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
 import { membersMax } from './members.js';
@@ -89,7 +90,8 @@ const tlsFields = z.strictObject({
   names: mapped.optional(),
 });
 
-const clusterFile = z.strictObject({
+/** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
+export const clusterFile = z.strictObject({
   name: z.string().refine(isName, `must be ${nameRule}`).optional(),
   tls: tlsFields.optional(),
   members: z
@@ -250,17 +252,23 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
   };
 }
 
+/** Read once, so that a reload does not report settings as changed when only the limit has. */
+const memoryLimitBytes = cgroupMemoryLimit();
+
 /** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
 function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
   const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
   const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
-  const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = divideMemory({
-    budgetBytes: memoryBudgetBytes ?? memory?.budgetBytes,
-    cacheBytesMax: store?.cacheBytesMax,
-    groupBytesMax: store?.groupBytesMax,
-    entryCacheBytesMax: raft?.entryCacheBytesMax,
-  });
+  const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = divideMemory(
+    {
+      budgetBytes: memoryBudgetBytes ?? memory?.budgetBytes,
+      cacheBytesMax: store?.cacheBytesMax,
+      groupBytesMax: store?.groupBytesMax,
+      entryCacheBytesMax: raft?.entryCacheBytesMax,
+    },
+    memoryLimitBytes,
+  );
   const node: NodeConfig = {
     ...defaultNodeConfig,
     raft: { ...defaultNodeConfig.raft, ...raft, ...fitRaftTimeouts(raft), entryCacheBytesMax },

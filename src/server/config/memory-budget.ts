@@ -24,6 +24,12 @@ const memtablesHeld = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
 const derivedBytesMin = mebibyte;
 
+/**
+ * The largest fraction of a cgroup's memory limit that the default budget takes. The rest is for Node,
+ * LevelDB's buffers and requests in flight.
+ */
+const limitFraction = 1 / 4;
+
 const { budgetBytes: budget } = nodeSettings.memory;
 const { cacheBytesMax: cache, groupBytesMax: group } = nodeSettings.store;
 const { entryCacheBytesMax: entries } = nodeSettings.raft;
@@ -33,12 +39,12 @@ const { entryCacheBytesMax: entries } = nodeSettings.raft;
  * have their defaults and the budget is the sum of the parts. With a budget, the memtables and the entry
  * cache shrink to fit it but never grow beyond their defaults (larger memtables slow a restart, and more
  * entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG` if the budget is
- * out of bounds or the parts do not fit.
+ * out of bounds or the parts do not fit. A low `limitBytes`, the process's memory limit, shrinks the defaults.
  */
-export function divideMemory(options: MemoryOptions): MemoryBounds {
+export function divideMemory(options: MemoryOptions, limitBytes = Infinity): MemoryBounds {
   const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
-  const share = budgetBytes === undefined ? 1 : shareOfDefaults(options, budgetBytes);
+  const share = budgetBytes === undefined ? shareWithin(limitBytes) : shareOfDefaults(options, budgetBytes);
   const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
   const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
@@ -47,7 +53,7 @@ export function divideMemory(options: MemoryOptions): MemoryBounds {
   const entryCacheBytesMax =
     options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
   const otherBytes = memtablesHeld * groupBytesMax + entryCacheBytesMax;
-  const restBytes = budgetBytes === undefined ? cache.default : budgetBytes - otherBytes;
+  const restBytes = budgetBytes === undefined ? share * cache.default : budgetBytes - otherBytes;
   const cacheBytesMax = options.cacheBytesMax ?? derived(Math.min(restBytes, cache.max));
   const sumBytes = otherBytes + cacheBytesMax;
   const parts = { cacheBytesMax, groupBytesMax, entryCacheBytesMax };
@@ -63,6 +69,11 @@ export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, nu
     groups: memtablesHeld * store.groupBytesMax,
     entries: raft.entryCacheBytesMax,
   };
+}
+
+/** The fraction of their defaults, at most 1, that all parts get under a memory limit and without a budget. */
+function shareWithin(limitBytes: number): number {
+  return Math.min(1, Math.max(budget.min, limitBytes * limitFraction) / budget.default);
 }
 
 /**
