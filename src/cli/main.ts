@@ -50,6 +50,13 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['mirror'], load: async () => (await import('./commands/mirror.js')).addMirrorCommand },
   { names: ['cert'], load: async () => (await import('./commands/cert.js')).addCertificateCommands },
   { names: ['access'], load: async () => (await import('./access/access.js')).addAccessCommands },
+  {
+    names: ['completion'],
+    load: async () => {
+      const { addCompletionCommand } = await import('./completion/completion.js');
+      return (program) => addCompletionCommand(program, () => createProgram());
+    },
+  },
   { names: ['bench'], load: async () => (await import('./bench/bench.js')).addBenchCommand },
   { names: ['sim'], load: async () => (await import('./sim/sim.js')).addSimCommand },
   { names: ['chaos'], load: async () => (await import('./chaos/chaos.js')).addChaosCommand },

@@ -1,0 +1,69 @@
+// Reduces the command tree to what a shell needs for completion.
+
+import type { Command, Option } from 'commander';
+
+/** What can be offered for a value. `text` is free text, for which nothing is offered. */
+export type Values = 'text' | 'file' | 'directory' | readonly string[];
+
+export interface CompletedOption {
+  /** Such as `-h` and `--help`. */
+  readonly flags: readonly string[];
+  readonly description: string;
+  /** `undefined` if the option takes no value. */
+  readonly values: Values | undefined;
+}
+
+export interface CompletedCommand {
+  /** The full name, such as `kvorum lease grant`. An alias has an entry of its own. */
+  readonly path: string;
+  readonly subcommands: readonly { readonly name: string; readonly description: string }[];
+  readonly options: readonly CompletedOption[];
+  /** What is offered for its arguments. */
+  readonly values: Values;
+}
+
+/** Lists `command` and all visible commands below it. */
+export function flattenCommands(command: Command, path: string = command.name()): CompletedCommand[] {
+  const help = command.createHelp();
+  // This leaves out Commander's implicit `help` command, which has no parent.
+  const children = help.visibleCommands(command).filter((child) => child.parent === command);
+  const positional = command.registeredArguments.map((each) => each.argChoices ?? valuesNamed(each.name()));
+  const own: CompletedCommand = {
+    path,
+    subcommands: children.map((child) => ({
+      name: child.name(),
+      description: summaryOf(child.description()),
+    })),
+    options: help.visibleOptions(command).map(describeOption),
+    values: positional.find((values) => values !== 'text') ?? 'text',
+  };
+  const below = children.flatMap((child) =>
+    [child.name(), ...child.aliases()].flatMap((name) => flattenCommands(child, `${path} ${name}`)),
+  );
+  return [own, ...below];
+}
+
+function describeOption({ short, long, flags, description, argChoices }: Option): CompletedOption {
+  const placeholder = /[<[]([^>\].]+)/.exec(flags)?.[1];
+  return {
+    flags: [short, long].filter((flag) => flag !== undefined),
+    description: summaryOf(description),
+    values: placeholder === undefined ? undefined : (argChoices ?? valuesNamed(placeholder)),
+  };
+}
+
+/** Derives the kind of a value from its placeholder in the help, such as `<file>`. */
+function valuesNamed(placeholder: string): Values {
+  if (['file', 'files', 'path', 'plan', 'requests'].includes(placeholder)) return 'file';
+  return ['folder', 'directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
+}
+
+/** The first clause of a description, which fits beside a candidate in a menu. */
+function summaryOf(description: string): string {
+  return description.replace(/\s+/g, ' ').replace(/(; | \(default|: a number with).*$/, '');
+}
+
+/** Quotes text as one word for bash or zsh. */
+export function quote(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}
