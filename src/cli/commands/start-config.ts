@@ -13,6 +13,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage } from '../terminal/output.js';
 import { correctAddress, ignoredJoinFlags } from './join-retry.js';
+import { joinFromTokenFile } from './join-token-file.js';
 
 /** A join may wait for other membership changes. */
 const joinTimeoutMs = 30_000;
@@ -31,6 +32,7 @@ export interface StartConfigFlags extends JoinFlags {
   readonly address?: string;
   readonly dataDir?: string;
   readonly restore?: string;
+  readonly joinTokenFile?: string;
   /** Bytes. */
   readonly memoryBudget?: number;
 }
@@ -43,6 +45,8 @@ export interface StartConfig {
   readCluster(): ClusterConfig;
   /** How to join. Set only while the node does not belong to a cluster. */
   readonly join: ServerOptions['join'];
+  /** The join flags in effect: those given, or those derived from `--join-token-file`. */
+  readonly joinFlags: JoinFlags;
 }
 
 /**
@@ -89,14 +93,29 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
   const hasJoined = known !== undefined;
   const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlags(known, flags) : undefined;
   if (warning !== undefined) printMessage(warning);
-  const joins = hasJoined ? undefined : flags.join;
+  const joinFlags = hasJoined ? flags : await withTokenFile(flags, name, readCluster);
+  const joins = hasJoined ? undefined : joinFlags.join;
   if (joins !== undefined) checkSameTls(joins, readCluster().tls !== undefined);
   return {
     name,
     dataDirectory,
     readCluster,
-    join: joins === undefined ? undefined : await joinOptions(flags, joins, signal),
+    join: joins === undefined ? undefined : await joinOptions(joinFlags, joins, signal),
+    joinFlags,
   };
+}
+
+/** Adds the join flags that `--join-token-file` implies for an empty node. */
+async function withTokenFile(
+  flags: StartConfigFlags,
+  name: string,
+  readCluster: () => ClusterConfig,
+): Promise<StartConfigFlags> {
+  const { joinTokenFile: path } = flags;
+  const derived = path === undefined ? undefined : await joinFromTokenFile(path, name, readCluster());
+  if (derived === undefined) return flags;
+  printMessage(`the data directory belongs to no cluster: joining with the token in ${path}`);
+  return { ...flags, ...derived };
 }
 
 /** One day, so that progress reporting outlasts a period without a leader. */
@@ -132,7 +151,13 @@ export async function followJoin(
   }
 }
 
-function checkFlags({ join, token, replace, learner, restore }: StartConfigFlags): void {
+function checkFlags(flags: StartConfigFlags): void {
+  const { join, token, replace, learner, restore } = flags;
+  if (flags.joinTokenFile !== undefined && (flags.cluster === undefined || (join ?? restore) !== undefined)) {
+    throw new UsageError(
+      '--join-token-file needs --cluster, whose members it joins, and cannot be used with --join or --restore',
+    );
+  }
   if (join !== undefined) joinEndpoints(join);
   if (join !== undefined && restore !== undefined) {
     throw new UsageError(
@@ -199,6 +224,7 @@ async function joinOptions(
     token: readToken(flags.token ?? ''),
     isLearner,
     replaces: flags.replace,
+    isReplacementOptional: flags.joinTokenFile !== undefined,
     ask: async (request) => {
       const join = ({ members }: KvorumClient) => members.join(request, { timeoutMs: joinTimeoutMs, signal });
       try {

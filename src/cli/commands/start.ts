@@ -65,6 +65,7 @@ export function addStartCommand(program: Command): void {
     )
     .option('--replace <id>', 'with --join: the member to replace once this node has caught up')
     .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
+    .addOption(joinTokenFileOption())
     .option(
       '--restore <file>',
       'create a new cluster from this backup; use it on the node with the smallest ID in the cluster file, and start the others empty',
@@ -106,6 +107,12 @@ export function addStartCommand(program: Command): void {
     .action(runStart);
 }
 
+function joinTokenFileOption(): Option {
+  const text =
+    'if the data directory is empty and this file holds a join token: join the members of the cluster file, replacing the one with the name of this node';
+  return new Option('--join-token-file <file>', text).env('KVORUM_JOIN_TOKEN_FILE');
+}
+
 /** It has no environment variable, which would be left set and create a token at every start. */
 function recoverAccessOption(): Option {
   const text = 'after a lock-out: write a root token for one hour to recovery.token in the data directory';
@@ -113,7 +120,8 @@ function recoverAccessOption(): Option {
 }
 
 function memoryBudgetOption(): Option {
-  const text = 'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB)';
+  const text =
+    'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB, or a quarter of the cgroup limit if that is less)';
   return new Option('--memory-budget <size>', text).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
 }
 
@@ -148,7 +156,10 @@ async function runStart(flags: StartFlags): Promise<void> {
   const tooFew = whyNotLoadable(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer();
-  const { name, dataDirectory, readCluster, join } = await resolveStartConfig(flags, stopping.signal);
+  const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(
+    flags,
+    stopping.signal,
+  );
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
   let backup: BackupFile | undefined;
@@ -188,12 +199,20 @@ async function runStart(flags: StartFlags): Promise<void> {
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${visible(text)}\n`);
-  void followJoin(flags, server, stopping.signal);
+  void followJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
-  if (fatal !== undefined) printMessage(`kvorum ${name} stopped: ${fatal.message}`);
+  if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
+}
+
+function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {
+  printMessage(`kvorum ${name} stopped: ${error.message}`);
+  if (joinTokenFile === undefined || !KvorumError.is(error, 'IDENTITY')) return;
+  printMessage(
+    `to join as a new member, start ${name} with an empty data directory and a token from \`kvorum member token\` in ${joinTokenFile}`,
+  );
 }
 
 /**

@@ -18,6 +18,8 @@ export const exitCodes = {
   denied: 7,
   /** `lock`: another client may have held the lock while the command was running. */
   lockLost: 8,
+  /** `start`: the node was removed from the cluster, so a supervisor should not restart it. */
+  removed: 9,
   /**
    * `sim`, `chaos`: a safety guarantee was violated. `status`: members have diverged. `scrub`: a node is
    * corrupt.
@@ -47,6 +49,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   timeout: 'timed out',
   denied: 'denied: the resource belongs to another user, or the nodes no longer accept this user',
   lockLost: '`lock`: the lock was lost, and the command stopped',
+  removed: '`start`: the node was removed from the cluster; do not restart it',
   safety:
     '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged; `scrub`: a node is corrupt',
   liveness:
@@ -126,6 +129,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof Finding) return exitCodes[error.kind];
   if (error instanceof ChildExitError) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
+  if (error.code === 'IDENTITY' && error.details['isRemoved'] === true) return exitCodes.removed;
   // A newer server may send a code that is not in the table.
   return Object.hasOwn(exitCodeByError, error.code) ? exitCodeByError[error.code] : exitCodes.failure;
 }

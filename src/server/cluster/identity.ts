@@ -184,6 +184,7 @@ export function removedError(nodeId: NodeId): KvorumError {
   return new KvorumError(
     'IDENTITY',
     `node ${nodeId} was removed from the cluster and its data is obsolete: remove its data directory, then, if it is still needed, ${howToJoin}`,
+    { details: { isRemoved: true } },
   );
 }
 

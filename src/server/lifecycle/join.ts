@@ -11,7 +11,12 @@ import { decodeMembers, membersOf, type MemberRole } from '../../wire/commands/m
 import type { JoinResponse } from '../../wire/clients/responses.js';
 import { JoinHandshake, type JoiningNode } from '../members/join-handshake.js';
 import type { JoinToken } from '../members/token.js';
-import { readClusterRecord, writeClusterRecord, type ClusterRecord } from '../cluster/cluster-record.js';
+import {
+  readClusterRecord,
+  writeClusterRecord,
+  type ClusterRecord,
+  type Membership,
+} from '../cluster/cluster-record.js';
 
 export interface LocalMember {
   /** The node's name. */
@@ -48,6 +53,8 @@ export interface JoinOptions {
   /** Join as a permanent non-voter. */
   readonly isLearner: boolean;
   readonly replaces: NodeId | undefined;
+  /** Join as an additional member if there is no member `replaces`. */
+  readonly isReplacementOptional?: boolean;
   /** Sends the join request to the leader and resolves with its response. */
   ask(request: JoinHandshake['request']): Promise<Pick<JoinResponse, 'publicKey' | 'sealed'>>;
   /** Called with the member id once the node has joined. The id is its name unless that was used before. */
@@ -62,7 +69,7 @@ export interface JoinOptions {
 export async function joinCluster(
   { disk, entropy, name }: { readonly disk: Disk; readonly entropy: Entropy; readonly name: string },
   own: Pick<JoiningNode, 'address' | 'formatLevelMax'>,
-  { token, isLearner, replaces, ask, joined }: JoinOptions,
+  { token, isLearner, replaces, isReplacementOptional = false, ask, joined }: JoinOptions,
 ): Promise<void> {
   // A new member must not inherit the votes and entries of an earlier one.
   if (walExists(disk, (readCurrent(disk) ?? firstCurrent).log)) {
@@ -73,8 +80,31 @@ export async function joinCluster(
   }
   // The name may have changed since an earlier attempt that found it taken.
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name, isFree: true });
-  const handshake = new JoinHandshake({ name, instanceId, ...own, isLearner, replaces }, token, entropy);
-  const membership = handshake.open(await ask(handshake.request));
+  const attempt = async (replaced: NodeId | undefined): Promise<Membership> => {
+    const node = { name, instanceId, ...own, isLearner, replaces: replaced };
+    const handshake = new JoinHandshake(node, token, entropy);
+    return handshake.open(await ask(handshake.request));
+  };
+  const membership = await (isReplacementOptional ? replaceOrAdd(attempt, replaces) : attempt(replaces));
   writeClusterRecord(disk, { state: 'forming', ...membership });
   joined(membership.memberId ?? name);
+}
+
+/**
+ * Tries a replacement, then an addition. The fallback is safe because the leader rejects an addition under
+ * the name or address of a member.
+ */
+export async function replaceOrAdd<T>(
+  attempt: (replaces: NodeId | undefined) => Promise<T>,
+  replaces: NodeId | undefined,
+): Promise<T> {
+  try {
+    return await attempt(replaces);
+  } catch (error) {
+    // There is no such member.
+    if (KvorumError.is(error, 'INVALID_ARGUMENT')) return attempt(undefined);
+    if (!KvorumError.is(error, 'CONFLICT')) throw error;
+    // An earlier start may have been added without receiving the response. If not, the first error is the cause.
+    return attempt(undefined).catch(() => Promise.reject(error));
+  }
 }
