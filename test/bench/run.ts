@@ -16,6 +16,7 @@ const benchmarks = new Map([
   ['mirror', 'the lag of a mirror cluster'],
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
   ['peers', 'throughput compared with etcd, NATS or Redis'],
+  ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['soak-store', 'soak test that looks for stale reads from LevelDB'],
   ['tls', 'the cost of TLS'],
   ['turns', 'how long the largest transaction blocks the event loop'],
@@ -24,7 +25,7 @@ const benchmarks = new Map([
 
 const usage = `Usage: npm run bench:run -- <name> [options]
 
-${[...benchmarks].map(([name, summary]) => `  ${name.padEnd(12)}${summary}`).join('\n')}
+${[...benchmarks].map(([name, summary]) => `  ${name.padEnd(17)}${summary}`).join('\n')}
 
   <name> --help      describe a benchmark and its options
   <name> --no-build  use dist as it is instead of building first`;
