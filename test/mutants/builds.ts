@@ -1,19 +1,14 @@
 // Builds mutants in a temporary directory, which holds one copy of the unmutated build and one patched copy
 // per mutant. Nothing outside it is written, and it is always removed at the end.
 
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import { applyMutant, type Mutant } from './mutant.js';
+import { applyMutant, type Mutant, readSource } from './mutant.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-
-/** The text of a file under `src`. */
-export function readSource(file: string): string {
-  return readFileSync(join(root, 'src', file), 'utf8');
-}
 
 export class MutantBuilds {
   readonly directory: string;

@@ -1,6 +1,7 @@
 // A mutant is a known bug of systems like this one, written as a patch of the sources. Mutants live only in
 // this directory, so no build of the product contains one.
 
+import { readFileSync } from 'node:fs';
 import { findPassage } from './passage.js';
 
 /** A passage of a source file and its replacement. */
@@ -60,4 +61,9 @@ export function applyMutant(mutant: Mutant, read: (file: string) => string): Map
     texts.set(file, text.slice(0, span.start) + replace + text.slice(span.end));
   }
   return texts;
+}
+
+/** The text of a file under `src`. */
+export function readSource(file: string): string {
+  return readFileSync(new URL(`../../src/${file}`, import.meta.url), 'utf8');
 }

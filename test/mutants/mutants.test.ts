@@ -3,8 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { laterMutants, mutants } from './list.js';
-import { applyMutant, StaleMutantError, type Mutant } from './mutant.js';
-import { readSource } from './builds.js';
+import { applyMutant, StaleMutantError, type Mutant, readSource } from './mutant.js';
 
 describe('mutants', () => {
   test.each(mutants.map((mutant) => [mutant.id, mutant] as const))('%s applies', (_id, mutant) => {

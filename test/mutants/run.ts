@@ -84,6 +84,7 @@ async function work(): Promise<void> {
       firstSeed: number(values.first, 'first'),
       seedsMax: number(values.seeds, 'seeds'),
       knownSeed: values.anew ? undefined : known[mutant.id],
+      killingTests: chosen.flatMap(({ test }) => test ?? []),
       onProgress: ({ id }, seeds) => running.set(id, seeds),
     });
     running.delete(mutant.id);
@@ -132,7 +133,7 @@ function report(): void {
   if (values.json) {
     console.log(JSON.stringify({ results, later: laterMutants, ...summary, interrupted }));
   } else {
-    const head = ['id', 'what is wrong', 'verdict', 'seconds', 'seeds', 'by', 'promise broken'];
+    const head = ['id', 'bug', 'verdict', 'seconds', 'seeds', 'killed by', 'violated invariant'];
     for (const line of alignColumns([head, ...results.map(rowOf)], [3, 4])) console.log(line);
     for (const { id, verdict, message } of results) {
       if (verdict !== 'killed' && message !== undefined) console.log(`${id} is ${verdict}: ${message}`);
@@ -140,11 +141,11 @@ function report(): void {
     for (const { id, name, feature } of laterMutants) console.log(`${id} comes with ${feature}: ${name}`);
     if (unsoundSeeds.length > 0) {
       console.log(
-        `without any mutant a promise breaks in seeds ${unsoundSeeds.join(', ')}: see kvorum sim --seed`,
+        `the unmutated build violates an invariant on seeds ${unsoundSeeds.join(', ')}: see kvorum sim --seed`,
       );
     }
     const middle = median === undefined ? '' : `, median ${median} seeds`;
-    console.log(`${killed.length} of ${results.length} killed${middle}; ${bad.length} to be looked into`);
+    console.log(`${killed.length} of ${results.length} killed${middle}; ${bad.length} need attention`);
   }
   if (values.keep) keepSeeds();
   const isBad = bad.length > 0 || unsoundSeeds.length > 0;

@@ -9,7 +9,7 @@ import { MutantBuilds } from './builds.js';
 describe('the mutation runner', () => {
   const builds = new MutantBuilds();
   afterAll(() => builds.remove());
-  const options = { builds: builds, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
+  const options = { builds, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
   const mutantOf = (id: string): Mutant => mutants.find((mutant) => mutant.id === id) as Mutant;
 
   test('kills a leader that counts itself before its disk has the entry', async () => {

@@ -6,9 +6,9 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { assertNever } from '../../src/base/assert.js';
-import { applyMutant, type KillingTest, type Mutant, StaleMutantError } from './mutant.js';
-import { killTests, runTest } from './tests.js';
-import { readSource, type MutantBuilds } from './builds.js';
+import { applyMutant, type KillingTest, type Mutant, readSource, StaleMutantError } from './mutant.js';
+import { killTests, runTest, runUnmutated } from './tests.js';
+import type { MutantBuilds } from './builds.js';
 
 export type Verdict = 'killed' | 'survived' | 'stale' | 'failed';
 
@@ -37,6 +37,8 @@ export interface RunOptions {
   readonly seedsMax: number;
   /** A seed that killed it before. It is tried first. */
   readonly knownSeed?: number | undefined;
+  /** The killing tests of all mutants in this run. Those of one file share one unmutated run. */
+  readonly killingTests?: readonly KillingTest[];
   onProgress(mutant: Mutant, seeds: number): void;
 }
 
@@ -51,8 +53,10 @@ const seedTimeoutMs = 180_000;
 
 const children = new Set<ChildProcess>();
 
-/** Caches whether the unmutated build passes a seed or test, since many mutants share a killer. */
+/** Caches whether the unmutated build passes a seed, since many mutants share one. */
 const passes = new Map<string, Promise<boolean>>();
+/** Caches the titles that pass without a mutant, by test file and requested titles. */
+const passingTests = new Map<string, Promise<Set<string>>>();
 
 function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
   const passed = passes.get(what) ?? run();
@@ -79,7 +83,8 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
   const ranges: [from: number, to: number][] = [[firstSeed, firstSeed + seedsMax]];
   if (knownSeed !== undefined) ranges.unshift([knownSeed, knownSeed + 1]);
   try {
-    if (mutant.test !== undefined) return end(...(await runKillingTest(mutant, mutant.test)));
+    if (mutant.test !== undefined)
+      return end(...(await runKillingTest(mutant, mutant.test, options.killingTests ?? [])));
     const directory = builds.make(mutant);
     let seeds = 0;
     for (const [from, to] of ranges) {
@@ -105,7 +110,11 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
   }
 }
 
-async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdict, Partial<MutantResult>]> {
+async function runKillingTest(
+  mutant: Mutant,
+  test: KillingTest,
+  all: readonly KillingTest[],
+): Promise<[Verdict, Partial<MutantResult>]> {
   applyMutant(mutant, readSource);
   const outcome = await runTest(test, mutant.id);
   switch (outcome.kind) {
@@ -114,11 +123,13 @@ async function runKillingTest(mutant: Mutant, test: KillingTest): Promise<[Verdi
     case 'passed':
       return ['survived', {}];
     case 'failed': {
-      const isSound = await once(
-        `${test.file} ${test.name}`,
-        async () => (await runTest(test)).kind === 'passed',
-      );
-      if (!isSound) return ['failed', { message: `"${test.name}" fails without the mutant, too` }];
+      const siblings = all.filter(({ file }) => file === test.file).map(({ name }) => name);
+      const names = siblings.includes(test.name) ? siblings : [test.name];
+      const key = JSON.stringify([test.file, names]);
+      const passing = passingTests.get(key) ?? runUnmutated(test.file, names);
+      passingTests.set(key, passing);
+      if (!(await passing).has(test.name))
+        return ['failed', { message: `"${test.name}" fails without the mutant, too` }];
       return ['killed', { test: test.file, violation: test.name, message: outcome.message }];
     }
     default:

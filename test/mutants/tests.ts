@@ -10,9 +10,13 @@ export type TestOutcome =
 
 /** The fields of Vitest's report that are used. */
 interface Report {
-  readonly testResults: readonly {
-    readonly assertionResults: readonly { readonly status: string; readonly failureMessages: string[] }[];
-  }[];
+  readonly testResults: readonly { readonly assertionResults: readonly TestResult[] }[];
+}
+
+interface TestResult {
+  readonly fullName: string;
+  readonly status: string;
+  readonly failureMessages: string[];
 }
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -25,18 +29,36 @@ export function killTests(): void {
   for (const child of children) child.kill('SIGTERM');
 }
 
-/** `mutant` is the id of the mutant to apply. */
-export async function runTest({ file, name }: KillingTest, mutant?: string): Promise<TestOutcome> {
+/** Runs the test with the mutant of this id applied. */
+export async function runTest({ file, name }: KillingTest, mutant: string): Promise<TestOutcome> {
+  const results = await resultsOf(file, [name], mutant);
+  const failure = results.find(({ status }) => status === 'failed');
+  if (failure !== undefined) return { kind: 'failed', message: failure.failureMessages[0] ?? '' };
+  return { kind: results.some(({ status }) => status === 'passed') ? 'passed' : 'missing' };
+}
+
+/** Runs the named tests of a file on the unchanged sources, and returns the names that pass. */
+export async function runUnmutated(file: string, names: readonly string[]): Promise<Set<string>> {
+  const results = await resultsOf(file, names, undefined);
+  const passes = (name: string): boolean => {
+    const statuses = results.filter(({ fullName }) => fullName.endsWith(name)).map(({ status }) => status);
+    return statuses.includes('passed') && !statuses.includes('failed');
+  };
+  return new Set(names.filter(passes));
+}
+
+async function resultsOf(
+  file: string,
+  names: readonly string[],
+  mutant: string | undefined,
+): Promise<TestResult[]> {
   const config = 'test/mutants/vitest.config.ts';
-  const pattern = `${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}$`;
+  const pattern = `(${names.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });
   // If there is no report, the process has printed the reason to stderr.
   const { testResults } = JSON.parse(output || '{ "testResults": [] }') as Report;
-  const results = testResults.flatMap(({ assertionResults }) => assertionResults);
-  const failure = results.find(({ status }) => status === 'failed');
-  if (failure !== undefined) return { kind: 'failed', message: failure.failureMessages[0] ?? '' };
-  return { kind: results.some(({ status }) => status === 'passed') ? 'passed' : 'missing' };
+  return testResults.flatMap(({ assertionResults }) => assertionResults);
 }
 
 /** Runs a process to completion and returns its stdout. */

@@ -6,8 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { common } from '../../vitest.config.js';
 import { mutants } from './list.js';
-import { applyMutant } from './mutant.js';
-import { readSource } from './builds.js';
+import { applyMutant, readSource } from './mutant.js';
 
 const id = process.env['KVORUM_MUTANT'];
 const mutant = mutants.find((candidate) => candidate.id === id);
@@ -21,6 +20,20 @@ const texts = new Map(
 );
 
 export default defineConfig({
-  plugins: [{ name: 'mutant', enforce: 'pre', load: (path) => texts.get(path) }],
-  test: { ...common, root: fileURLToPath(new URL('../..', import.meta.url)), include: ['test/**/*.test.ts'] },
+  plugins: [
+    {
+      name: 'mutant',
+      enforce: 'pre',
+      load: (path) => texts.get(path),
+      // The module cache is keyed by the text on disk, so patched files must bypass it.
+      configureVitest: ({ experimental_defineCacheKeyGenerator: defineCacheKey }) =>
+        defineCacheKey(({ id: path }) => (texts.has(path) ? false : undefined)),
+    },
+  ],
+  test: {
+    ...common,
+    root: fileURLToPath(new URL('../..', import.meta.url)),
+    include: ['test/**/*.test.ts'],
+    experimental: { fsModuleCache: true },
+  },
 });
