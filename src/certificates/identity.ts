@@ -22,6 +22,14 @@ export function uriOf({ cluster, kind, name: localName }: Identity): string {
 }
 
 /**
+ * The principal of a user's token. With TLS, it is the URI of the user's certificate. Without TLS, `cluster` is
+ * `undefined`, and the URI has a wildcard that no certificate can carry.
+ */
+export function tokenUriOf(cluster: string | undefined, user: string): string {
+  return uriOf({ cluster: cluster ?? '*', kind: 'user', name: user });
+}
+
+/**
  * Whether a node certificate for `nodeName` is valid for the member `memberId`. A member that reuses an
  * earlier member's name has eight digits of its instance id as a suffix, with the name truncated if
  * necessary.

@@ -8,13 +8,18 @@ import type { EngineRequest, EngineResponses } from '../client/engine/requests.j
 import type { Revision } from '../kv/commands.js';
 import type { Requester } from '../server/access/authorizer.js';
 import type { Rights } from '../server/access/rights.js';
-import type { Principal } from '../server/api/caller.js';
+import type { Principal as NodePrincipal } from '../server/api/caller.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import type { Member } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { WatchFrame, WatchRequest } from '../wire/clients/watches.js';
 
-export type { Principal, Requester, Rights, WatchRequest };
+export type { Requester, Rights, WatchRequest };
+
+export interface Principal extends NodePrincipal {
+  /** The client's address, for the audit log and per-address limits. Absent or empty for this machine. */
+  readonly address?: string | undefined;
+}
 
 /** Who makes a call, and for how long. */
 export interface Call {
@@ -185,7 +190,10 @@ export interface Backend {
    */
   admit(principal: Principal, isWrite: boolean): () => void;
 
-  /** Whether access control is on, as this node knows it; `undefined` while it is not a running member. */
+  /** Like `admit`, but checks only the limit on connections. */
+  countConnection(principal: Principal): () => void;
+
+  /** Whether access control is on, as this node knows it. It may be `undefined` while the node is not a running member. */
   isAccessEnabled(): boolean | undefined;
 
   /** Cheap enough for every request. `undefined` while the node is not a running member. */

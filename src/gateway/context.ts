@@ -1,9 +1,9 @@
 // What the parts of the gateway share: the node, the environment, and the identity of a principal.
 
 import { KvorumError } from '../base/errors.js';
-import type { Principal } from '../server/api/caller.js';
+import { canonicalPrincipal } from '../server/api/caller.js';
 import type { ServerNode } from '../server/node.js';
-import type { BackendEnv } from './backend.js';
+import type { Backend, BackendEnv, Principal } from './backend.js';
 
 /** Brackets the time during which a caller waits. The test cluster advances virtual time only then. */
 export interface Activity {
@@ -18,8 +18,23 @@ export interface GatewayContext {
 }
 
 /** Callers with the same key share an engine and a local caller. Calls with different tokens never do. */
-export function keyOf({ name, tokenId }: Principal): string {
-  return tokenId === undefined ? name : `${name}\n${tokenId}`;
+export function keyOf({ name, tokenId, address }: Principal): string {
+  return tokenId === undefined && address === undefined
+    ? name
+    : `${name}\n${tokenId ?? ''}\n${address ?? ''}`;
+}
+
+/** Adds the client's address only while access control is on, because each address then needs its own session. */
+export function withAddress(
+  backend: Pick<Backend, 'isAccessEnabled'>,
+  principal: Principal,
+  address: string,
+): Principal {
+  return address === '' || backend.isAccessEnabled() !== true ? principal : { ...principal, address };
+}
+
+export function withoutAddress({ name, tokenId }: Principal): Principal {
+  return canonicalPrincipal(tokenId === undefined ? { name } : { name, tokenId });
 }
 
 export function stoppedError(): KvorumError {

@@ -1,4 +1,4 @@
-// Keeps one engine for each principal that has written recently. An engine holds a session, and the cluster's
+// Keeps one engine for each principal and address that has written recently. An engine holds a session, and the
 // session table is bounded, so the pool bounds both the number of engines and the rate at which they are made.
 
 import type { TimerHandle } from '../base/env.js';
@@ -6,12 +6,15 @@ import { KvorumError } from '../base/errors.js';
 import { KvorumClient } from '../client/client.js';
 import { defaultCallTimeoutMs } from '../client/engine/limits.js';
 import { kvLimits } from '../kv/commands.js';
-import type { Principal } from '../server/api/caller.js';
-import { keyOf, stoppedError, type GatewayContext } from './context.js';
+import type { Principal } from './backend.js';
+import { keyOf, stoppedError, withoutAddress, type GatewayContext } from './context.js';
 import { GatewayEngine } from './engine.js';
 
 /** Seven nodes with this many engines use about a third of the cluster's sessions. */
 export const enginesMax = 512;
+
+/** From this many engines on, further addresses share their principal's engine, and their writes carry no address. */
+export const addressEnginesMax = enginesMax / 2;
 
 /**
  * An unused engine is closed after one to two such periods, and none is evicted at a lower age. A closed session
@@ -61,7 +64,10 @@ export class EnginePool {
   /** The caller must `release` the engine. Throws `OVERLOADED` at the limit, and `UNAVAILABLE` after `close`. */
   acquire(principal: Principal): PooledEngine {
     const key = keyOf(principal);
-    const pooled = this.engines.get(key) ?? this.create(key, principal);
+    const known = this.engines.get(key);
+    if (known === undefined && principal.address !== undefined && this.engines.size >= addressEnginesMax)
+      return this.acquire(withoutAddress(principal));
+    const pooled = known ?? this.create(key, principal);
     pooled.users++;
     return pooled;
   }

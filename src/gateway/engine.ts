@@ -7,10 +7,10 @@ import { ClientEngine } from '../client/engine/engine.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../client/engine/env.js';
 import type { PendingRequest, SentRequest } from '../client/engine/pending-request.js';
 import { requestRule, type EngineDone, type EngineRequest } from '../client/engine/requests.js';
-import { canonicalPrincipal, type Principal } from '../server/api/caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
-import type { GatewayContext } from './context.js';
+import type { Principal } from './backend.js';
+import { withoutAddress, type GatewayContext } from './context.js';
 
 /** Bytes of keys and values in one principal's pending requests. */
 export const engineBytesMax = 64 * 1_048_576;
@@ -26,13 +26,14 @@ class InProcessNetwork implements ClientNetwork {
   constructor(context: GatewayContext, caller: Principal, handler: () => ClientNetworkHandler) {
     this.principal = caller.name === 'anonymous' ? undefined : caller.name;
     this.context = context;
-    this.caller = canonicalPrincipal(caller);
+    this.caller = caller;
     this.handler = handler;
   }
 
   open(): LinkId {
     const id = ++this.lastId;
-    const link = this.context.node.connect(this.caller, {
+    const link = this.context.node.connect(withoutAddress(this.caller), {
+      address: this.caller.address,
       onMessage: (message) => this.handler().onMessage(id, message),
       onClosed: (reason) => {
         this.links.delete(id);

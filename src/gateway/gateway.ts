@@ -115,8 +115,13 @@ export class Gateway implements Backend {
   }
 
   admit(principal: Principal, isWrite: boolean): () => void {
-    const { rates, connections } = this.context.node.access;
-    const result = rates.peek(principal, isWrite) ?? connections.take(principal);
+    const excess = this.context.node.access.rates.peek(principal, isWrite);
+    if (excess !== undefined) throw excess;
+    return this.countConnection(principal);
+  }
+
+  countConnection(principal: Principal): () => void {
+    const result = this.context.node.access.connections.take(principal);
     if (result instanceof KvorumError) throw result;
     return result;
   }

@@ -1,16 +1,12 @@
-// Represents each principal to the node as one local caller, for its queries and watches. The node schedules
-// heavy reads and streams fairly between callers, so one principal cannot starve another.
+// Represents each principal and address to the node as one local caller, for its queries and watches. The node
+// schedules heavy reads and streams fairly between callers, so one principal cannot starve another.
 
 import type { TimerHandle } from '../base/env.js';
-import {
-  canonicalPrincipal,
-  type CallerLimits,
-  type Principal,
-  type ResponseFrame,
-} from '../server/api/caller.js';
+import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
-import { keyOf, type GatewayContext } from './context.js';
+import type { Principal } from './backend.js';
+import { keyOf, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
 const limits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
@@ -32,9 +28,9 @@ export class PrincipalCaller implements StreamCaller {
   readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
   lastId = 0;
 
-  constructor(principal: Principal, address = '') {
+  constructor(principal: Principal, address = principal.address ?? '') {
     this.address = address;
-    this.principal = canonicalPrincipal(principal);
+    this.principal = withoutAddress(principal);
   }
 
   isCancelled(requestId: number): boolean {

@@ -11,6 +11,7 @@ import type { StateMachine } from '../kv/state-machine.js';
 import type { Stores } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
+import { AccessMarker } from '../storage/data-dir/access-marker.js';
 import { isNoSpace } from '../storage/disk/no-space.js';
 import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
@@ -135,11 +136,9 @@ export class ServerNode {
       sliceMs: config.sliceMs,
       wake,
     });
-    this.access = new AccessService(
-      () => (this.phase === 'stopped' ? undefined : this.services?.access),
-      contain,
-      env.clock,
-    );
+    const marker = new AccessMarker(this.env.disk);
+    const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
+    this.access = new AccessService(gate, marker, contain, env.clock);
     this.clients = this.createClients(network, wake, this.access.connections);
     this.inProcessLinks = new InProcessLinks(env.timers, contain, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
@@ -165,7 +164,7 @@ export class ServerNode {
       trouble: options.trouble ?? ((): string => ''),
       clients: this.allClients(),
       peers: this.peers,
-      createServices: (replica) => (this.services = new Services(replica, options)),
+      createServices: (replica) => (this.services = new Services(replica, options, marker)),
       expectMember: (node) => this.services?.members.expect(node),
       fail: (error) => this.fail(error),
       wake,

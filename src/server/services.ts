@@ -6,6 +6,7 @@ import { accessLevel } from '../kv/format-level.js';
 import type { CommandResult } from '../kv/commands.js';
 import type { ConfirmedRead } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
+import type { AccessMarker } from '../storage/data-dir/access-marker.js';
 import type { NodeHealth } from '../wire/clients/status.js';
 import type { AccessObserver } from './access/authorizer.js';
 import { AccessGate, type AccessGateOptions } from './access/gate.js';
@@ -46,14 +47,14 @@ export class Services implements ReplicaServices {
   private readonly replica: ReplicaHandle;
   private readonly logins: Logins;
 
-  constructor(replica: ReplicaHandle, options: ServicesOptions) {
+  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessMarker) {
     const { clusterName, hashPassword = threadPoolHasher } = options;
     this.replica = replica;
-    this.access = createGate(replica, options, (caller, frame, write) =>
+    this.access = createGate(replica, options, marker, (caller, frame, write) =>
       this.requests.receive(caller, frame, write),
     );
     this.logins = new Logins(replica, this.access, hashPassword);
-    this.members = new MemberChanges(replica.context);
+    this.members = new MemberChanges(replica.context, () => this.access.isEnabled);
     this.api = new RequestService(replica, {
       members: (caller, frame) => this.members.request(caller, frame),
       login: (caller, frame) => this.logins.request(caller, frame),
@@ -142,6 +143,7 @@ export class Services implements ReplicaServices {
 function createGate(
   { context, readBarrier }: ReplicaHandle,
   { certifiedCluster, observeAccess }: ServicesOptions,
+  marker: AccessMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
   const { env, config, stateMachine, raft } = context;
@@ -151,8 +153,8 @@ function createGate(
     timers: env.timers,
     readBarrier,
     electionTimeoutMs: config.raft.electionTimeoutMsMax,
-    // Without TLS there are no certificates to match, and all nodes must still agree on the name.
-    cluster: certifiedCluster ?? 'kvorum',
+    cluster: certifiedCluster,
+    marker,
     observe: observeAccess,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
     isLaggingLeader: () =>

@@ -43,6 +43,7 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggin
     },
     electionTimeoutMs: 500,
     cluster: 'c',
+    marker: { isSet: false, update: () => undefined },
     observe: (decision) => decisions.push(decision),
     mayHaveMissedEnable: () => isCatchingUp,
     isLaggingLeader: () => isLaggingLeader,

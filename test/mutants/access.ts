@@ -139,7 +139,7 @@ const rows: readonly Row[] = [
     'a lease without an owner stays open to all',
     'ownerless',
     leaseAccess,
-    'return lease.owner === principal;',
+    'return isOwner(lease.owner, principal);',
     'return mayUse(lease.owner, principal);',
   ],
   [
@@ -234,7 +234,13 @@ const rows: readonly Row[] = [
     '!access.allows(read.caller, read.frame)',
     'false',
   ],
-  ['every user sees every lease', 'leases', 'server/access/authorizer.ts', 'owner === name ||', 'true ||'],
+  [
+    'every user sees every lease',
+    'leases',
+    'server/access/authorizer.ts',
+    'isOwner(owner, name) ||',
+    'true ||',
+  ],
   ['a token works for another user', 'forwarded', refusals, ' && token.user === userNameOf(name)', ''],
   [
     'queued guesses are all tried',

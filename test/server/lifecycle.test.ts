@@ -15,6 +15,7 @@ import type { AuthenticatedPeer } from '../../src/server/peers/local-identity.js
 import type { Peers } from '../../src/server/peers/peers.js';
 import { readClusterRecord, writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { Services } from '../../src/server/services.js';
+import { AccessMarker } from '../../src/storage/data-dir/access-marker.js';
 import { firstCurrent } from '../../src/storage/data-dir/current.js';
 import { readCorruptionMarker, writeCorruptionMarker } from '../../src/storage/data-dir/corruption-marker.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -89,7 +90,8 @@ class Bench {
       trouble: () => '',
       clients,
       peers: peers as unknown as Peers,
-      createServices: (replica) => (this.services = new Services(replica, {})),
+      createServices: (replica) =>
+        (this.services = new Services(replica, {}, new AccessMarker(replica.context.env.disk))),
       expectMember: nothing,
       fail: (error) => this.failures.push(error),
       wake: nothing,

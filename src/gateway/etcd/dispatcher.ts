@@ -3,6 +3,7 @@
 
 import { etcdLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
+import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
 import { grpcPathOf, methods, type MethodName, type RequestOf, type ResponseOf } from './proto/methods.js';
@@ -36,14 +37,16 @@ export class Dispatcher implements EtcdServer {
     request: RequestOf<Name>,
     call: EtcdCall,
   ): Promise<UnaryResult<Name>> {
+    const slots = call.connection ?? new ConnectionSlots();
     try {
       const handler = this.handlerOf(name);
-      await this.admit(name, call);
+      await this.admit(name, call, slots);
       return (await handler(request, call)) as UnaryResult<Name>;
     } catch (error) {
       throw this.statusOf(name, error);
     } finally {
       this.options.context.release(call);
+      if (call.connection === undefined) slots.close();
     }
   }
 
@@ -55,12 +58,14 @@ export class Dispatcher implements EtcdServer {
   ): Promise<void> {
     let fail: (error: EtcdError) => void = () => undefined;
     const stopped = new Promise<never>((_resolve, reject) => this.streams.add((fail = reject)));
+    const slots = call.connection ?? new ConnectionSlots();
     try {
-      await Promise.race([this.runStream(name, requests, call, out), stopped]);
+      await Promise.race([this.runStream(name, requests, call, slots, out), stopped]);
     } catch (error) {
       throw this.statusOf(name, error);
     } finally {
       this.streams.delete(fail);
+      if (call.connection === undefined) slots.close();
     }
   }
 
@@ -74,10 +79,11 @@ export class Dispatcher implements EtcdServer {
     name: MethodName,
     requests: AsyncIterable<unknown>,
     call: EtcdCall,
+    slots: ConnectionSlots,
     out: unknown,
   ): Promise<unknown> {
     const handler = this.handlerOf(name);
-    await this.admit(name, call);
+    await this.admit(name, call, slots);
     if (methods[name].kind === 'bidi') return handler(requests, call, out);
     for await (const request of requests) return handler(request, call, out);
     throw new EtcdError(grpcCodes.INTERNAL, `grpc: ${grpcPathOf(name)} needs one request message`);
@@ -89,7 +95,7 @@ export class Dispatcher implements EtcdServer {
     throw new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${grpcPathOf(name)} is not supported`);
   }
 
-  private async admit(name: MethodName, call: EtcdCall): Promise<void> {
+  private async admit(name: MethodName, call: EtcdCall, slots: ConnectionSlots): Promise<void> {
     if (name.startsWith('Health.')) return;
     if (this.isClosed) throw etcdErrors.stopped;
     const { context, authenticate } = this.options;
@@ -98,9 +104,11 @@ export class Dispatcher implements EtcdServer {
     const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdLevel && cluster.revision > 0;
     if (!isPrepared) await this.checkFormatLevel(call);
     if (authenticate !== undefined) call.principal = await authenticate(name, call);
-    // A client that is logging in has no right to write yet.
-    const mayWrite = name !== 'Auth.Authenticate';
-    if (!isPrepared && mayWrite && context.cluster().revision === 0) await this.beginRevisions(call);
+    // A client that is logging in has no user yet, and so no limits and no right to write.
+    if (name === 'Auth.Authenticate') return;
+    // A busy user must not lose its leases.
+    if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);
+    if (!isPrepared && context.cluster().revision === 0) await this.beginRevisions(call);
   }
 
   private async awaitLeader(call: EtcdCall): Promise<void> {

@@ -3,6 +3,7 @@
 
 import type { Millis } from '../../base/env.js';
 import type { Principal } from '../backend.js';
+import type { ConnectionSlots } from './auth/connection-slots.js';
 import type { MethodName, methods, RequestOf, ResponseOf } from './proto/methods.js';
 
 /** The largest encoded request, as in etcd. */
@@ -13,8 +14,10 @@ export interface CallOptions {
   readonly principal: Principal;
   /** The metadata `token` or `authorization`, not yet verified. */
   readonly token?: string | undefined;
-  /** The client's network address, for per-address limits. */
+  /** The client's address, for the audit log and per-address limits. Empty for this machine. */
   readonly address?: string | undefined;
+  /** The call's gRPC connection. A call without one counts as a connection while it runs. */
+  readonly connection?: ConnectionSlots | undefined;
   /** The metadata `hasleader`: fail instead of waiting while the cluster has no leader. */
   readonly requiresLeader?: boolean | undefined;
   /** The client's deadline on the backend's clock. Default: none. */
@@ -29,6 +32,7 @@ export class EtcdCall {
   principal: Principal;
   readonly token: string | undefined;
   readonly address: string;
+  readonly connection: ConnectionSlots | undefined;
   readonly requiresLeader: boolean;
   readonly deadlineMs: Millis;
   readonly acceptsParts: boolean;
@@ -41,6 +45,7 @@ export class EtcdCall {
     this.principal = options.principal;
     this.token = options.token;
     this.address = options.address ?? '';
+    this.connection = options.connection;
     this.requiresLeader = options.requiresLeader ?? false;
     this.deadlineMs = options.deadlineMs ?? Infinity;
     this.acceptsParts = options.acceptsParts ?? false;

@@ -3,11 +3,12 @@
 
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ApiHandler, ApiRequest } from '../../base/http.js';
+import { addressOf, type ApiHandler, type ApiRequest } from '../../base/http.js';
 import { anonymous, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend } from '../backend.js';
+import { withAddress } from '../context.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
 import { BrowserRules, preflightHeaders } from './browser.js';
 import { headerOf } from './headers.js';
@@ -84,7 +85,13 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   const isLimited = backend.isAccessEnabled() === true && operationId !== 'keepLease';
   const release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
   try {
-    return await run(backend, parses, request, match, principal);
+    return await run(
+      backend,
+      parses,
+      request,
+      match,
+      withAddress(backend, principal, addressOf(request.remote)),
+    );
   } catch (error) {
     // If this node has only now learned that the credentials are not valid, the status is 401.
     if (KvorumError.is(error, 'DENIED') && error.outcome === 'none' && !hasCertificateOnly(principal))

@@ -4,6 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { addressOf, bearerTokenOf, type ApiRequest } from '../../base/http.js';
 import { identityOfUri } from '../../certificates/identity.js';
+import { userNameOf } from '../../kv/access/model.js';
 import { anonymous, principalOf, type Principal } from '../../server/api/caller.js';
 import type { Backend } from '../backend.js';
 import { HttpError } from './problem.js';
@@ -52,6 +53,5 @@ export function asUnauthenticated(error: unknown): never {
 /** A user's name, `anonymous`, or `node:<id>` for a node. It has no slash. */
 export function userOf({ name }: Principal): string {
   const identity = identityOfUri(name);
-  if (identity === undefined) return name;
-  return identity.kind === 'user' ? identity.name : `${identity.kind}:${identity.name}`;
+  return identity?.kind === 'node' ? `node:${identity.name}` : (userNameOf(name) ?? name);
 }

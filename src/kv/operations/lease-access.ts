@@ -7,7 +7,7 @@ import type { ApplyContext } from '../apply-context.js';
 import type { LeaseId, PrincipalName } from '../commands.js';
 import type { Tables } from '../tables/index.js';
 import type { Lease, LeaseTable } from '../tables/leases.js';
-import { mayUse, sharedOwner } from '../tables/owner.js';
+import { isOwner, isShared, mayUse } from '../tables/owner.js';
 
 /** The lease table as the keys of one command are attached through it. */
 export function attachmentsOf({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
@@ -38,6 +38,6 @@ export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteSt
 }
 
 function controls(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
-  if (lease.owner !== sharedOwner) return lease.owner === principal;
+  if (!isShared(lease.owner)) return isOwner(lease.owner, principal);
   return coversKeys(access.permissions.of(principal)?.write, lease.keys);
 }

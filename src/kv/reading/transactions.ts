@@ -41,15 +41,23 @@ export type ReadNow = (key: ByteString, revision: Revision) => KeyRecord | undef
 
 const pageRecordsMax = 1_000;
 
-/** Reads the step results of an executed transaction. Plain puts have none. */
+/**
+ * Reads the step results of an executed transaction. Plain puts have none.
+ *
+ * A transaction that reuses the sequence number of another write gets that write's result without being
+ * executed. With `verifiesDeletes`, its deletes then count only keys that the other write has deleted, so that
+ * write access alone cannot count existing keys.
+ */
 export function* readStepResults(
   operation: TransactionOperation,
-  { revision, count, path = '' }: CachedResult,
+  { revision, count, path }: CachedResult,
   readNow: ReadNow,
+  verifiesDeletes = false,
 ): Reading<StepResult[]> {
-  // A transaction without writes has no revision of its own.
-  const before = count === 0 ? revision : revision - 1;
-  return yield* new Results(before, revision, new Reader(readNow)).of(stepsOn(operation, path));
+  // A transaction without writes has no revision of its own, and a result without a path is not a transaction's.
+  const before = count === 0 || path === undefined ? revision : revision - 1;
+  const results = new Results(before, revision, new Reader(readNow), verifiesDeletes);
+  return yield* results.of(stepsOn(operation, path ?? ''));
 }
 
 /** Evaluates a read-only transaction at `revision`. */
@@ -175,13 +183,15 @@ class Results {
   private readonly before: Revision;
   private readonly after: Revision;
   private readonly reader: Reader;
+  private readonly verifiesDeletes: boolean;
   private readonly put = new Set<ByteString>();
   private readonly deleted = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
   /** The number of keys that the steps so far have changed, which is the position of the next one. */
   private changed = 0;
 
-  constructor(before: Revision, after: Revision, reader: Reader) {
+  constructor(before: Revision, after: Revision, reader: Reader, verifiesDeletes = false) {
+    this.verifiesDeletes = verifiesDeletes;
     this.before = before;
     this.after = after;
     this.reader = reader;
@@ -209,17 +219,17 @@ class Results {
         return { count: 0, more: false, records: [this.stamped(step)] };
       case 'delete': {
         const { key } = step;
-        const count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.before, true)).length;
+        let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.before, true)).length;
+        if (count > 0 && this.verifiesDeletes)
+          count -= (yield* this.reader.key(key, this.after, true)).length;
         this.deleted.add(key);
         return { count, more: false, records: [] };
       }
       case 'deleteRange': {
-        const { start, end } = step;
-        const whole = { start, end, limit: Infinity, reverse: false, keysOnly: true };
-        const isLive = (key: ByteString) => !this.isDeleted(key);
-        const { records } = yield* this.reader.span(whole, this.before, isLive);
+        let count = yield* this.countOlderKeys(step, this.before);
+        if (count > 0 && this.verifiesDeletes) count -= yield* this.countOlderKeys(step, this.after);
         this.deletedSpans.push(step);
-        return { count: records.length, more: false, records: [] };
+        return { count, more: false, records: [] };
       }
       case 'get': {
         const revision = this.put.has(step.key) ? this.after : this.before;
@@ -233,6 +243,17 @@ class Results {
       default:
         return assertNever(step);
     }
+  }
+
+  /** Counts the span's keys at `revision` that predate the transaction and that no earlier step has deleted. */
+  private *countOlderKeys({ start, end }: KeySpan, revision: Revision): Reading<number> {
+    const whole = { start, end, limit: Infinity, reverse: false, keysOnly: true };
+    let count = 0;
+    yield* this.reader.span(whole, revision, (key, { createRevision }) => {
+      if (createRevision <= this.before && !this.isDeleted(key)) count++;
+      return false;
+    });
+    return count;
   }
 
   /** The record that a stamped put created. It follows from the revision and the earlier steps, without a read. */

@@ -4,30 +4,54 @@
 // clients keep their sessions and leases through the upgrade.
 
 import type { ByteString } from '../../base/bytes.js';
+import { userNameOf } from '../access/model.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { corrupt } from '../records/schema.js';
 
-/** The owner of a shared lease, which every principal may use. No identity has this name. */
-export const sharedOwner: PrincipalName = '*';
+/** Starts the owner of a shared lease, which every principal may use. No identity starts with it. */
+const sharedMark = '*';
+/** Starts the principal of a token on a cluster without TLS (`tokenUriOf`). */
+const anyClusterPrefix = 'kvorum://*/';
+
+/** The owner of a shared lease that counts against the share of `grantor`. */
+export function sharedOwnerOf(grantor: PrincipalName | undefined): PrincipalName {
+  return grantor === undefined ? sharedMark : `${sharedMark}/user/${userNameOf(grantor) ?? ''}`;
+}
+
+export function isShared(owner: PrincipalName | undefined): boolean {
+  return owner?.startsWith(sharedMark) === true;
+}
+
+/** A user keeps its sessions and leases when TLS is turned on or off, which changes the principal of its tokens. */
+export function isOwner(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
+  if (owner === principal) return true;
+  if (owner === undefined || principal === undefined) return false;
+  const hasWildcard = owner.startsWith(anyClusterPrefix) || principal.startsWith(anyClusterPrefix);
+  return hasWildcard && userNameOf(owner) === userNameOf(principal);
+}
 
 /** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
 export function mayUse(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
-  return owner === undefined || owner === principal || owner === sharedOwner;
+  return owner === undefined || isOwner(owner, principal) || isShared(owner);
 }
 
-/** Counts sessions or leases by their owner. */
+/** Counts sessions or leases by the user that they count against. */
 export class OwnerCounts {
-  private readonly counts = new Map<PrincipalName | undefined, number>();
+  private readonly counts = new Map<string | undefined, number>();
 
   of(owner: PrincipalName | undefined): number {
-    return this.counts.get(owner) ?? 0;
+    return this.counts.get(accountOf(owner)) ?? 0;
   }
 
   add(owner: PrincipalName | undefined, by: 1 | -1): void {
     const count = this.of(owner) + by;
-    if (count === 0) this.counts.delete(owner);
-    else this.counts.set(owner, count);
+    if (count === 0) this.counts.delete(accountOf(owner));
+    else this.counts.set(accountOf(owner), count);
   }
+}
+
+function accountOf(owner: PrincipalName | undefined): string | undefined {
+  return userNameOf(owner === sharedMark ? undefined : owner) ?? owner;
 }
 
 /** The encoded size of an owner, which also counts against a table's limit. */

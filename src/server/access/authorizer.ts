@@ -7,7 +7,7 @@ import type { Permissions } from '../../kv/access/permissions.js';
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
 import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
-import { mayUse, sharedOwner } from '../../kv/tables/owner.js';
+import { isOwner, isShared, mayUse } from '../../kv/tables/owner.js';
 import { anonymous, type Caller, type Principal } from '../api/caller.js';
 import { badToken, hasValidToken, missingRight, unknownUser, type Refusal } from './refusals.js';
 import type { Rights } from './rights.js';
@@ -41,7 +41,7 @@ export interface AccessObserver {
   (decision: AccessDecision): void;
   /** It needs no decision with the outcome `allowed`, which saves work on every request. */
   readonly ignoresAllowed?: boolean;
-  /** It needs no applied write except access changes. */
+  /** It needs no applied write, except access changes and those with the code `DENIED`. */
   readonly ignoresWrites?: boolean;
 }
 
@@ -98,8 +98,8 @@ export class Authorizer {
     const name = principal === anonymous ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUse(owner, name);
     const permissions = this.table.permissions.of(name);
-    if (owner === sharedOwner) return what === 'lease' || coversKeys(permissions?.read, keys);
-    return owner === name || permissions?.isRoot === true;
+    if (isShared(owner)) return what === 'lease' || coversKeys(permissions?.read, keys);
+    return isOwner(owner, name) || permissions?.isRoot === true;
   }
 
   decided(requester: Requester, rights: Rights, refusal: Refusal | undefined): void {

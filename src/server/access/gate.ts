@@ -5,6 +5,7 @@ import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';
+import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { AccessChecks, AccessQuery, AccessQueryResponse, AllowedWrite } from '../api/access-checks.js';
 import { errorResponse, type Caller, type Principal } from '../api/caller.js';
@@ -21,8 +22,9 @@ import { Tokens } from './tokens.js';
 
 export interface AccessGateOptions extends AuthorizerOptions, ConfirmationsOptions {
   readonly clock: Clock;
-  /** The cluster name in the principals of tokens. */
-  readonly cluster: string;
+  /** The cluster name that certificates carry; `undefined` without TLS. */
+  readonly cluster: string | undefined;
+  readonly marker: Pick<AccessMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
@@ -55,7 +57,8 @@ export class AccessGate implements AccessChecks {
     const confirmations = (this.confirmations = new Confirmations(options));
     this.tokens = new Tokens({ authorizer, confirmations, cluster: options.cluster });
     const needsFreshTable = (): boolean => this.needsFreshTable;
-    this.streams = new GuardedStreams({ authorizer, confirmations, needsFreshTable });
+    const isUndecided = (): boolean => this.isUndecided;
+    this.streams = new GuardedStreams({ authorizer, confirmations, needsFreshTable, isUndecided });
     this.reviewedRevision = this.accessRevision;
     this.openUntilMs = options.clock.nowMs();
     this.callers = new RecentCallers(this.openUntilMs);
@@ -65,11 +68,17 @@ export class AccessGate implements AccessChecks {
     return this.options.table.state.accessRevision;
   }
 
+  /** Whether access control is on, or must be assumed to be. */
+  get isEnabled(): boolean {
+    return this.options.table.state.isEnabled || this.isUndecided;
+  }
+
   /** Serves the request or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.
     if (frame.kind !== 'login' && frame.kind !== 'join') this.callers.record(caller.principal.name);
-    if (changesCluster(frame) && this.options.isLaggingLeader()) this.confirmFirst(caller, frame);
+    if (this.isUndecided || (changesCluster(frame) && this.options.isLaggingLeader()))
+      this.confirmFirst(caller, frame);
     else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
   }
@@ -92,24 +101,26 @@ export class AccessGate implements AccessChecks {
   }
 
   /**
-   * Authorizes something that is no request to the replica, such as reading metrics. `done` gets `DENIED`, with
-   * the `reason` of the refusal in its details, or `undefined`. It may be called before this returns.
+   * Authorizes something that is not a request to the replica, such as reading metrics. `done` gets `DENIED`, with
+   * the `reason` of the refusal in its details, `UNAVAILABLE`, or `undefined`. It may be called before this returns.
    */
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
     if (rights.privilege !== 'anyone') this.callers.record(requester.principal.name);
     const decide = (): void => {
+      if (this.isUndecided) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
       const refusal = this.authorizer.refusalOf(requester.principal, rights);
       this.authorizer.decided(requester, rights, refusal);
       done(refusal && new KvorumError('DENIED', refusal.message, { details: { reason: refusal.reason } }));
     };
-    if (this.authorizer.refusalOf(requester.principal, rights) === undefined) decide();
+    if (!this.isUndecided && this.authorizer.refusalOf(requester.principal, rights) === undefined) decide();
     else this.confirmations.await(Infinity, 0, decide);
   }
 
   writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
     const { observe } = this.authorizer;
     if (observe === undefined) return;
-    const isIgnored = command.authorization === undefined || observe.ignoresWrites === true;
+    const isIgnored =
+      command.authorization === undefined || (observe.ignoresWrites === true && result.code !== 'DENIED');
     if (isIgnored && command.operation.kind !== 'changeAccess') return;
     this.authorizer.applied(caller, rightsOf(command), command, result);
   }
@@ -130,6 +141,7 @@ export class AccessGate implements AccessChecks {
   stateAdvanced(): void {
     if (this.accessRevision === this.reviewedRevision) return;
     this.reviewedRevision = this.accessRevision;
+    this.updateMarker();
     // Connections go first: a client that loses its connection resumes its streams with a fresh token.
     this.tokens.reviewAll();
     this.streams.review(false);
@@ -140,7 +152,8 @@ export class AccessGate implements AccessChecks {
     const { table, clock } = this.options;
     const nowMs = clock.nowMs();
     this.callers.tick(nowMs);
-    this.confirmations.tick(table.state.isEnabled);
+    this.confirmations.tick(this.isEnabled);
+    this.updateMarker();
     if (!table.state.isEnabled) this.openUntilMs = nowMs;
     // The first round after `enable` needs time too.
     const isOverdue = nowMs - this.openUntilMs > this.confirmations.windowMs;
@@ -153,6 +166,19 @@ export class AccessGate implements AccessChecks {
 
   halt(): void {
     this.confirmations.halt();
+  }
+
+  /**
+   * The table is open, but may predate `enable`: the node is replaying the log after a restart, a repair or a
+   * join. Nothing is served until a ReadIndex round shows that access control was really disabled.
+   */
+  private get isUndecided(): boolean {
+    const { marker, table } = this.options;
+    return marker.isSet && !table.state.isEnabled && !this.confirmations.isFresh;
+  }
+
+  private updateMarker(): void {
+    this.options.marker.update(this.isEnabled);
   }
 
   private get needsFreshTable(): boolean {
@@ -199,8 +225,9 @@ export class AccessGate implements AccessChecks {
       if (caller.isGone || caller.isCancelled(frame.requestId)) {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }
-      // No other node can report this node's status, so the local table has to decide about that.
-      if (isConfirmed || frame.kind === 'status') return this.check(caller, frame, true);
+      // No other node can report this node's status, so the local table decides that request.
+      if (isConfirmed || (frame.kind === 'status' && !this.isUndecided))
+        return this.check(caller, frame, true);
       caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', unconfirmedMessage));
     });
   }

@@ -16,6 +16,8 @@ export interface GuardedStreamsOptions {
   readonly confirmations: Confirmations;
   /** Whether keys may be served only by a table that was confirmed recently. */
   needsFreshTable(): boolean;
+  /** Whether the table can decide nothing before a confirmation. */
+  isUndecided(): boolean;
 }
 
 interface Guarded extends StreamOpening {
@@ -92,8 +94,9 @@ export class GuardedStreams {
   }
 
   private isAllowedAtOnce(stream: Guarded): boolean {
-    const { authorizer, confirmations, needsFreshTable } = this.options;
+    const { authorizer, confirmations, needsFreshTable, isUndecided } = this.options;
     const { caller } = stream;
+    if (isUndecided()) return false;
     if (!authorizer.appliesTo(caller.principal) && !needsFreshTable()) return true;
     const rights = rightsOfStream(stream);
     if (authorizer.refusalOf(caller.principal, rights) !== undefined) return false;

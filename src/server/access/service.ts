@@ -4,6 +4,7 @@
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { userNameOf } from '../../kv/access/model.js';
+import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
 import { notRunningMessage } from '../api/dispatcher.js';
 import type { Contain } from '../error-boundary.js';
@@ -18,19 +19,21 @@ export class AccessService {
   readonly connections: UserSlots;
   readonly rates: UserRates;
   private readonly gate: () => AccessGate | undefined;
+  private readonly marker: AccessMarker;
   private readonly contain: Contain;
 
-  constructor(gate: () => AccessGate | undefined, contain: Contain, clock: Clock) {
+  constructor(gate: () => AccessGate | undefined, marker: AccessMarker, contain: Contain, clock: Clock) {
     this.gate = gate;
+    this.marker = marker;
     this.contain = contain;
     const table = () => gate()?.authorizer.table;
     this.connections = new UserSlots('connections', table);
     this.rates = new UserRates(table, clock);
   }
 
-  /** As this node knows it; `undefined` without a replica. */
+  /** As this node knows it. Without a replica, it is `undefined` unless access control was on before. */
   get isEnabled(): boolean | undefined {
-    return this.gate()?.authorizer.table.state.isEnabled;
+    return this.gate()?.isEnabled ?? (this.marker.isSet ? true : undefined);
   }
 
   /** `address` is the client's, and empty for this machine. */

@@ -1,21 +1,21 @@
 // Authenticates bearer tokens, and notifies the connections that hold one when it is revoked or expires.
 
 import { KvorumError } from '../../base/errors.js';
-import { uriOf } from '../../certificates/identity.js';
+import { tokenUriOf } from '../../certificates/identity.js';
 import { tokenIdOf, tokenMatches } from '../../certificates/tokens.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type Confirmations } from './confirmations.js';
 import { badToken } from './refusals.js';
 
-/** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot tell. */
+/** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
 export type Authenticated = (result: Principal | KvorumError) => void;
 
 export interface TokensOptions {
   readonly authorizer: Authorizer;
   readonly confirmations: Confirmations;
   /** The cluster name in certificates, so that a user's token and certificate give the same principal. */
-  readonly cluster: string;
+  readonly cluster: string | undefined;
 }
 
 interface Holders {
@@ -81,7 +81,7 @@ export class Tokens {
     const { authorizer, cluster } = this.options;
     const token = authorizer.table.tokens.get(tokenId);
     if (token === undefined || !tokenMatches(text, token.sha256)) return undefined;
-    const principal = { name: uriOf({ cluster, kind: 'user', name: token.user }), tokenId };
+    const principal = { name: tokenUriOf(cluster, token.user), tokenId };
     return authorizer.hasValidToken(principal) ? principal : undefined;
   }
 }

@@ -1,13 +1,15 @@
 // Client connections that start inside the node's process. They carry the ordinary client protocol, so that the
 // gateway can run the client engine against its own node without a socket.
 
-import { linkBacklogBytes, type LinkId, type Timers } from '../../base/env.js';
+import { linkBacklogBytes, type LinkId, type Origin, type Timers } from '../../base/env.js';
 import type { Contain } from '../error-boundary.js';
 import type { Principal } from './caller.js';
 import type { ClientLinks, Clients } from './websocket.js';
 
 /** The client's end of a link. It is called outside the node, in a later tick. */
 export interface InProcessClient {
+  /** The address of the remote client that the link stands for, if it has only one. */
+  readonly address?: string | undefined;
   onMessage(message: Uint8Array): void;
   /** Not called for a link that the client closed. */
   onClosed(reason: string): void;
@@ -89,8 +91,9 @@ export class InProcessLinks implements ClientLinks {
     return undefined;
   }
 
-  originOf(): undefined {
-    return undefined;
+  originOf(link: LinkId): Origin | undefined {
+    const address = this.links.get(link)?.client.address;
+    return address === undefined ? undefined : { address, isLocal: false };
   }
 
   identityOf(): undefined {

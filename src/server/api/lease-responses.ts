@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
-import { mayUse, sharedOwner } from '../../kv/tables/owner.js';
+import { isShared, mayUse } from '../../kv/tables/owner.js';
 import type {
   LeaseSummary,
   LeaseKeysResponse,
@@ -69,10 +69,9 @@ export function leaseKeysResponse(
     );
   }
   if (!isVisible(lease)) {
-    const reason =
-      lease.owner === sharedOwner
-        ? 'has keys that this user may not read'
-        : 'belongs to another client identity';
+    const reason = isShared(lease.owner)
+      ? 'has keys that this user may not read'
+      : 'belongs to another client identity';
     throw new KvorumError('DENIED', `lease ${leaseId} ${reason}`);
   }
   const remaining = [...lease.keys].filter((key) => key > after).sort((a, b) => (a < b ? -1 : 1));

@@ -314,7 +314,7 @@ export class Requests {
    * Returns `undefined` if the step results are too large to read inline. The response is then sent later.
    */
   private transactionResponse(
-    { caller, requestId, command }: PendingWrite,
+    { caller, requestId, command, authorization }: PendingWrite,
     result: CommandResult,
   ): ResponseFrame | undefined {
     let isReturned = false;
@@ -325,6 +325,7 @@ export class Requests {
       { caller, requestId },
       operation,
       outcome,
+      authorization?.isRoot === false,
       (error, response) => {
         let given = response;
         if (error !== undefined) {

@@ -49,17 +49,19 @@ export class TransactionResponses {
 
   /**
    * Builds the response to an applied transaction. `deliver` is called once, possibly before this returns. If
-   * the revision has been compacted, the response has the branch taken but no step results.
+   * the revision has been compacted, the response has the branch taken but no step results. For
+   * `verifiesDeletes`, see `readStepResults`.
    */
   forOutcome(
     requester: Requester,
     operation: TransactionOperation,
     outcome: CachedResult,
+    verifiesDeletes: boolean,
     deliver: Deliver,
   ): void {
     const { requestId } = requester;
     const { revision, path = '' } = outcome;
-    const reading = readStepResults(operation, outcome, this.options.readNow);
+    const reading = readStepResults(operation, outcome, this.options.readNow, verifiesDeletes);
     const deadlineMs = this.options.clock.nowMs() + responseWaitMsMax;
     const finish = (error: Error | undefined, results: readonly StepResult[] = []): void => {
       const isGone = KvorumError.is(error, 'COMPACTED');

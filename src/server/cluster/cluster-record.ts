@@ -9,6 +9,7 @@ import { toHex } from '../../base/bytes.js';
 import type { Disk, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LogIndex } from '../../raft/types.js';
+import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
 import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js';
 import type { BootstrapRecord, FoundingMember } from '../../wire/commands/entry-codec.js';
 import { isNodeId } from '../../wire/node-id.js';
@@ -40,6 +41,12 @@ export interface ClusterRecord {
 /** What a member knows about its cluster independently of its log. */
 export type Membership = Pick<ClusterRecord, 'formation' | 'secret' | 'memberId' | 'members' | 'admits'>;
 
+/** What a joining node receives from the leader. */
+export interface JoinedMembership extends Membership {
+  /** The node must then serve nothing by the states before `enable` that it replays. */
+  readonly isAccessEnabled?: boolean;
+}
+
 export interface MembersAt {
   readonly index: LogIndex;
   readonly payload: Uint8Array;
@@ -70,8 +77,12 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   };
 }
 
-/** Replaces the record atomically and durably. */
-export function writeClusterRecord(disk: Disk, record: ClusterRecord): void {
+/** Replaces the record atomically and durably. For a node that joins, it first writes the access marker. */
+export function writeClusterRecord(
+  disk: Disk,
+  { isAccessEnabled, ...record }: ClusterRecord & JoinedMembership,
+): void {
+  if (isAccessEnabled === true) writeAccessMarker(disk);
   const { members } = record;
   const fields = {
     ...record,

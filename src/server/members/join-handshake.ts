@@ -23,7 +23,7 @@ import type { JoinResponse } from '../../wire/clients/responses.js';
 import type { JoinRequest } from '../../wire/clients/requests.js';
 import { decodeBootstrap, encodeBootstrap } from '../../wire/commands/entry-codec.js';
 import { entryLimits } from '../../wire/limits.js';
-import type { Membership } from '../cluster/cluster-record.js';
+import type { JoinedMembership } from '../cluster/cluster-record.js';
 import { ClusterSecret } from '../peers/secret.js';
 import type { JoinToken } from './token.js';
 
@@ -57,7 +57,7 @@ export class JoinHandshake {
   }
 
   /** Throws `IDENTITY` if the responder does not know the token's key. */
-  open({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): Membership {
+  open({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): JoinedMembership {
     const key = sharedKey(this.own, publicKey, this.token.key);
     const nonce = sealed.subarray(0, nonceBytes);
     const tag = sealed.subarray(sealed.length - tagBytes);
@@ -91,7 +91,7 @@ export function sealFor(
   { publicKey }: Pick<JoinRequest, 'publicKey'>,
   tokenKey: Uint8Array,
   entropy: Entropy,
-): (membership: Membership) => Pick<JoinResponse, 'publicKey' | 'sealed'> {
+): (membership: JoinedMembership) => Pick<JoinResponse, 'publicKey' | 'sealed'> {
   const own = privateKeyOf(entropy.bytes(keyBytes));
   const key = sharedKey(own, publicKey, tokenKey);
   const nonce = entropy.bytes(nonceBytes);
@@ -142,17 +142,22 @@ function publicBytes(key: KeyObject): Uint8Array {
   return new Uint8Array(der.subarray(publicKeyPrefix.length));
 }
 
-function writeMembership({ formation, secret, memberId, members }: Membership): Uint8Array {
+/** The sixth position exists only while access control is on, when every member's software can read it. */
+function writeMembership(membership: JoinedMembership): Uint8Array {
+  const { formation, secret, memberId, members, isAccessEnabled } = membership;
   const { index, payload } = defined(members, 'the membership for a joining node');
-  return packValue([memberId, secret.forMember(), encodeBootstrap(formation), index, payload]);
+  const positions = [memberId, secret.forMember(), encodeBootstrap(formation), index, payload];
+  return packValue(isAccessEnabled === true ? [...positions, true] : positions);
 }
 
-function readMembership(bytes: Uint8Array): Membership {
+function readMembership(bytes: Uint8Array): JoinedMembership {
   const positions = unpackArray(bytes);
-  checkArity(positions, 5, 'membership');
+  const isAccessEnabled = positions[5] === true;
+  checkArity(positions, isAccessEnabled ? 6 : 5, 'membership');
   const memberId: NodeId = nodeIdAt(positions, 0, 'memberId');
   const secret = new ClusterSecret(bytesAt(positions, 1, 'secret', keyBytes, keyBytes));
   const formation = decodeBootstrap(bytesAt(positions, 2, 'formation', entryLimits.formationBytesMax));
   const payload = new Uint8Array(bytesAt(positions, 4, 'members', entryLimits.formationBytesMax));
-  return { formation, secret, memberId, members: { index: uintAt(positions, 3, 'membersIndex'), payload } };
+  const members = { index: uintAt(positions, 3, 'membersIndex'), payload };
+  return { formation, secret, memberId, members, ...(isAccessEnabled ? { isAccessEnabled } : {}) };
 }

@@ -11,7 +11,7 @@ import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest, JoinRequest, MembersRequest } from '../../wire/clients/requests.js';
 import { encodeMembers, votersOf, type ClusterMembers } from '../../wire/commands/members.js';
 import { errorResponse, type ResponseFrame, type Caller } from '../api/caller.js';
-import type { Membership } from '../cluster/cluster-record.js';
+import type { JoinedMembership } from '../cluster/cluster-record.js';
 import { removedError } from '../cluster/identity.js';
 import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';
 import { hasValidProof, sealFor } from './join-handshake.js';
@@ -42,12 +42,14 @@ interface Pending extends ChangeRequester {
 
 export class MemberChanges {
   private readonly context: MemberChangesContext;
+  private readonly isAccessEnabled: () => boolean;
   private readonly promoter: AutoPromoter;
   private readonly transfers: LeadershipTransfers;
   private pending: Pending[] = [];
 
-  constructor(context: MemberChangesContext) {
+  constructor(context: MemberChangesContext, isAccessEnabled = (): boolean => false) {
     this.context = context;
+    this.isAccessEnabled = isAccessEnabled;
     this.promoter = new AutoPromoter(context, (change) => void this.propose(change));
     this.transfers = new LeadershipTransfers(context);
   }
@@ -279,11 +281,11 @@ export class MemberChanges {
   }
 
   /** The membership to send to the node with this instance id. */
-  private membershipOf(instanceId: string): Membership {
+  private membershipOf(instanceId: string): JoinedMembership {
     const { view, raft } = this.context;
     const { formation, secret } = this.context.membership();
     const memberId = memberWith(view.current, instanceId)?.nodeId;
     const members = { index: raft.configurationIndex, payload: encodeMembers(view.current) };
-    return { formation, secret, memberId, members };
+    return { formation, secret, memberId, members, isAccessEnabled: this.isAccessEnabled() };
   }
 }

@@ -22,7 +22,9 @@ export function isAlwaysAudited({ rights, outcome, changes }: AccessDecision): b
 }
 
 export function isAudited(decision: AccessDecision, level: AuditLevel): boolean {
-  const { outcome, rights } = decision;
+  const { outcome, rights, result } = decision;
+  // The state machine refuses the use of another user's lease or session.
+  if (result?.code === 'DENIED') return true;
   if (level === 'all' || outcome === 'denied' || isAlwaysAudited(decision)) return true;
   return level === 'writes' && outcome === 'applied' && rights.operation !== 'keepLeases';
 }

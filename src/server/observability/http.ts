@@ -25,8 +25,8 @@ export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
 }
 
 /**
- * While access control is on, metrics need a user. A node without an access table serves them to anyone,
- * because they show why it does not start.
+ * While access control is on, metrics need a user, so a node that has not loaded its access table yet responds
+ * with 503.
  */
 async function refusalOf(
   { access, stateMachine }: ServerNode,

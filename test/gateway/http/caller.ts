@@ -9,7 +9,9 @@ import { testCluster, type TestCluster } from '../../../src/sim/testing/test-clu
 import { backendOf, followerOf } from '../backends.js';
 import { parseEvents, type Json, type ServerEvent } from './formats.js';
 
-export interface Options extends Partial<Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit'>> {
+export interface Options extends Partial<
+  Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit' | 'remote'>
+> {
   /** Default: a follower. */
   readonly node?: string | undefined;
   readonly headers?: Readonly<Record<string, string | undefined>>;
@@ -43,7 +45,7 @@ export class HttpCaller {
   private readonly config: HttpConfig;
   private readonly apis = new Map<Backend, HttpApi>();
 
-  private constructor(cluster: TestCluster, config: HttpConfig) {
+  constructor(cluster: TestCluster, config: HttpConfig = {}) {
     this.cluster = cluster;
     this.config = config;
   }
@@ -95,7 +97,7 @@ export class HttpCaller {
     const body = Buffer.from(options.body ?? '');
     const length = options.body === undefined ? undefined : String(body.length);
     const response = await this.apiOf(options.node ?? followerOf(this.cluster)).handle({
-      ...{ method, path, query, remote: { address: '127.0.0.1', isLocal: true } },
+      ...{ method, path, query, remote: options.remote ?? { address: '127.0.0.1', isLocal: true } },
       headers: { host: '127.0.0.1:7401', 'content-length': length, ...options.headers },
       isSecure: options.isSecure ?? false,
       identity: options.identity,

@@ -4,6 +4,7 @@ import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan } from '../../../kv/commands.js';
 import { anonymous } from '../../../server/api/caller.js';
 import type { Principal } from '../../backend.js';
+import { withAddress } from '../../context.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { MethodName } from '../proto/methods.js';
@@ -11,7 +12,6 @@ import type { EtcdCall } from '../service.js';
 
 /** These services respond from the node's own state, so no command or query would authorize them. */
 const servedLocally = /^(Cluster|Maintenance|Auth)\./;
-const loopback = /^(127\.|::1$|::ffff:127\.)/;
 
 /** The user of the call's token, or else the identity of its connection. */
 export function authenticate(
@@ -26,34 +26,30 @@ export function authenticate(
 
 async function identify(context: EtcdContext, name: MethodName, call: EtcdCall): Promise<Principal> {
   const principal = await principalOf(context, call);
-  if (principal !== anonymous && !servedLocally.test(name)) return principal;
+  const { address } = call;
   try {
-    await context.backend.authorize(
-      { principal, address: addressOf(call) },
-      { operation: name, privilege: 'user', keys: [] },
-    );
+    if (principal === anonymous || servedLocally.test(name))
+      await context.backend.authorize(
+        { principal, address },
+        { operation: name, privilege: 'user', keys: [] },
+      );
   } catch (error) {
     // Clients log in when they get this error.
     throw principal === anonymous && KvorumError.is(error, 'DENIED') ? etcdErrors.userEmpty : error;
   }
-  return principal;
+  return withAddress(context.backend, principal, address);
 }
 
 async function principalOf({ backend }: EtcdContext, call: EtcdCall): Promise<Principal> {
   if (call.token === undefined || call.token === '') return call.principal;
   try {
-    return await backend.authenticate(call.token.replace(/^Bearer /i, ''), addressOf(call));
+    return await backend.authenticate(call.token.replace(/^Bearer /i, ''), call.address);
   } catch (error) {
     if (!KvorumError.is(error, 'DENIED')) throw error;
     // While authentication is off, clients cannot get a new token and keep sending their last one.
     if (backend.isAccessEnabled() === false) return call.principal;
     throw etcdErrors.invalidAuthToken;
   }
-}
-
-/** The address for per-address limits, from which this machine is exempt. */
-export function addressOf({ address }: EtcdCall): string {
-  return loopback.test(address) ? '' : address;
 }
 
 /** Call before a write whose response reads these spans. They are read afterwards, too late to refuse it. */
@@ -64,13 +60,13 @@ export async function checkMayRead(
 ): Promise<void> {
   if (context.backend.isAccessEnabled() === false) return;
   const keys = spans.flatMap((span) => (span === undefined ? [] : { ...span, right: 'read' as const }));
-  const requester = { principal: call.principal, address: addressOf(call) };
+  const requester = { principal: call.principal, address: call.address };
   await context.backend.authorize(requester, { operation: 'range', privilege: 'user', keys });
 }
 
 /** Whether the token of a running call has expired or was revoked. */
 export async function hasLostToken(context: EtcdContext, call: EtcdCall): Promise<boolean> {
-  const requester = { principal: call.principal, address: addressOf(call) };
+  const requester = { principal: call.principal, address: call.address };
   const rights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
   return context.backend.authorize(requester, rights).then(
     () => false,

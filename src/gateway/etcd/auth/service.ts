@@ -6,7 +6,6 @@ import { rootRole, type AccessChange } from '../../../kv/access/model.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { Handlers } from '../service.js';
-import { addressOf } from './caller.js';
 import { roleHandlers } from './roles.js';
 import { authErrors, changeTable, readTable, type Table } from './table.js';
 import { rootUser, userHandlers } from './users.js';
@@ -34,7 +33,7 @@ export function authService(context: EtcdContext): Handlers {
       // A client that has credentials continues without a token on this error, so it must not be out of date.
       if (backend.isAccessEnabled() !== true) await backend.readIndex(context.step(call));
       if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
-      const { token } = await backend.login(name, password, addressOf(call)).catch((error: unknown) => {
+      const { token } = await backend.login(name, password, call.address).catch((error: unknown) => {
         throw KvorumError.is(error, 'DENIED') ? etcdErrors.authFailed : error;
       });
       return { header: context.header(), token };

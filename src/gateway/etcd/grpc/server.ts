@@ -11,9 +11,11 @@ import {
   type ServerOptions,
 } from 'node:http2';
 import type { Clock } from '../../../base/env.js';
+import { addressOf } from '../../../base/http.js';
 import { mebibyte } from '../../../base/settings.js';
 import { principalOf, type Principal } from '../../../server/api/caller.js';
 import type { Http2Connection } from '../../../transport/http2-connection.js';
+import { ConnectionSlots } from '../auth/connection-slots.js';
 import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError } from '../errors.js';
 import { grpcPathOf, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
@@ -49,6 +51,7 @@ interface Client {
   readonly connection: Http2Connection;
   readonly principal: Principal;
   readonly exchanges: Set<GrpcExchange>;
+  readonly slots: ConnectionSlots;
   /** Set if the connection got no client slot. */
   rejection: EtcdError | undefined;
 }
@@ -99,7 +102,8 @@ export class GrpcServer {
 
   private serve(session: ServerHttp2Session, connection: Http2Connection): void {
     const principal = principalOf(connection.identity);
-    const client: Client = { connection, principal, exchanges: new Set(), rejection: undefined };
+    const slots = new ConnectionSlots();
+    const client: Client = { connection, principal, slots, exchanges: new Set(), rejection: undefined };
     connection.countHeldBytes = () => {
       let bytes = 0;
       for (const exchange of client.exchanges) bytes += exchange.heldBytes;
@@ -120,6 +124,7 @@ export class GrpcServer {
     connection.stream.once('close', () => {
       clearTimeout(prefaceTimer);
       this.sessions.delete(session);
+      slots.close();
       session.destroy();
     });
   }
@@ -146,7 +151,7 @@ export class GrpcServer {
   }
 
   private begin(
-    { connection, principal, exchanges }: Client,
+    { connection, principal, exchanges, slots }: Client,
     stream: ServerHttp2Stream,
     headers: IncomingHttpHeaders,
   ): void {
@@ -159,7 +164,8 @@ export class GrpcServer {
     const call = new EtcdCall({
       principal,
       token: headers['token']?.toString() ?? headers.authorization,
-      address: connection.remote.address,
+      address: addressOf(connection.remote),
+      connection: slots,
       requiresLeader: headers['hasleader'] === 'true',
       deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
       acceptsParts: true,

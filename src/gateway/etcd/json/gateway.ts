@@ -2,7 +2,7 @@
 
 import { STATUS_CODES } from 'node:http';
 import { assert } from '../../../base/assert.js';
-import type { ApiRequest, ApiResponse } from '../../../base/http.js';
+import { addressOf, type ApiRequest, type ApiResponse } from '../../../base/http.js';
 import { principalOf } from '../../../server/api/caller.js';
 import type { Backend } from '../../backend.js';
 import { etcdVersion } from '../context.js';
@@ -87,7 +87,7 @@ export class JsonGateway {
     const call = new EtcdCall({
       principal: principalOf(request.identity),
       token: header('grpc-metadata-token') ?? header('authorization'),
-      address: request.remote.address,
+      address: addressOf(request.remote),
       requiresLeader: header('grpc-metadata-hasleader') === 'true',
       deadlineMs: this.backend.env.clock.nowMs() + parseTimeout(header('grpc-timeout')),
     });

@@ -5,6 +5,7 @@
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
+import { keyOf } from '../../context.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { RequestOf, ResponseOf } from '../proto/methods.js';
@@ -77,7 +78,7 @@ export class KeepAlives {
   }
 
   private batchOf(principal: Principal): Batch {
-    const name = `${principal.name} ${principal.tokenId ?? ''}`;
+    const name = keyOf(principal);
     const open = this.batches.get(name);
     if (open !== undefined && open.positions.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;

@@ -1,7 +1,7 @@
 // Grants a lease. The client chooses the id, so it knows the id even if the response is lost.
 
 import { kvLimits, type GrantLeaseOperation } from '../../commands.js';
-import { sharedOwner } from '../../tables/owner.js';
+import { sharedOwnerOf } from '../../tables/owner.js';
 import type { OperationRule } from '../rule.js';
 
 export const grantLease: OperationRule<GrantLeaseOperation> = {
@@ -17,8 +17,9 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
     if (ttlMs > ttlMsMax) return change.result('INVALID_ARGUMENT', 0);
-    const principal = shared === true ? sharedOwner : context.principal;
-    // Shared leases do not record who granted them, so all of them count towards the sender's share.
+    // A shared lease records its grantor only while access control is on.
+    const grantor = tables.access.state.isEnabled ? context.principal : undefined;
+    const principal = shared === true ? sharedOwnerOf(grantor) : context.principal;
     const isOverShare =
       tables.leases.countOf(principal) >= tables.access.shareOf(context.principal, 'leases');
     if (isOverShare && tables.leases.get(leaseId) === undefined) return change.result('LEASE_LIMIT', 0);

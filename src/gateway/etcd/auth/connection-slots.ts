@@ -1,0 +1,22 @@
+// Counts one etcd connection against the limit `connections`. Each call carries its own credentials, so the
+// connection counts once for every user that has called on it, until it closes.
+
+import type { Backend, Principal } from '../../backend.js';
+
+export class ConnectionSlots {
+  /** The function that frees each slot, by principal name. */
+  private readonly held = new Map<string, () => void>();
+  private isClosed = false;
+
+  /** Throws `OVERLOADED` if the connection is new to this user, and the user is at its limit. */
+  take(backend: Pick<Backend, 'countConnection'>, principal: Principal): void {
+    if (!this.isClosed && !this.held.has(principal.name))
+      this.held.set(principal.name, backend.countConnection(principal));
+  }
+
+  close(): void {
+    this.isClosed = true;
+    for (const free of this.held.values()) free();
+    this.held.clear();
+  }
+}
