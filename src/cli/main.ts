@@ -38,6 +38,7 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['service'], load: async () => (await import('./kit/service.js')).addServiceCommands },
   { names: ['migration'], load: async () => (await import('./kit/migration.js')).addMigrationCommands },
   { names: ['status'], load: async () => (await import('./commands/status.js')).addStatusCommand },
+  { names: ['doctor'], load: async () => (await import('./doctor/doctor.js')).addDoctorCommand },
   { names: ['member'], load: async () => (await import('./commands/member.js')).addMemberCommands },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.js')).addUpgradeCommand },
   {

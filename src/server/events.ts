@@ -2,7 +2,7 @@
 // coverage points and planned crashes all derive from these events, never from one another, and listeners
 // never affect the node's behaviour. The log messages are in observability/log-messages.ts.
 
-import type { LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
+import type { Clock, LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
 import type { LogDivergence } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
 import type { HashDifference } from './replica/hash-comparison.js';
@@ -173,6 +173,42 @@ type SlownessEvent =
       readonly electionTimeoutMsMin: Millis;
     };
 
+/** A request took longer than `limits.slowRequestMs`. Its phases add up to `totalMs`, apart from rounding. */
+type SlowRequestEvent =
+  /** Describes the oldest write of a log entry. */
+  | {
+      readonly kind: 'slowWrite';
+      readonly operation: string;
+      readonly principal: string;
+      /** `unknown` if the node lost leadership first. */
+      readonly outcome: 'applied' | 'unknown';
+      readonly totalMs: Millis;
+      /** Until the entry was proposed, which waits for the leader's previous sync. */
+      readonly queueMs: Millis;
+      /** Until the leader had synced the entry, or it was committed. */
+      readonly fsyncMs: Millis;
+      /** The further wait for a majority. */
+      readonly replicationMs: Millis;
+      readonly applyMs: Millis;
+      /** The duration of the leader's last completed sync. */
+      readonly lastSyncMs: Millis;
+      /** The number of writes in the entry, and its size. */
+      readonly writes: number;
+      readonly bytes: number;
+    }
+  | {
+      readonly kind: 'slowRead';
+      readonly operation: string;
+      readonly principal: string;
+      readonly totalMs: Millis;
+      readonly queueMs: Millis;
+      /** Until a majority had confirmed the leader. */
+      readonly replicationMs: Millis;
+      /** Until this node had applied the read index. */
+      readonly applyMs: Millis;
+      readonly executeMs: Millis;
+    };
+
 type MembersEvent =
   /** A configuration entry was applied. */
   | {
@@ -323,6 +359,7 @@ export type NodeEvent =
   | DivergenceEvent
   | LeadershipEvent
   | SlownessEvent
+  | SlowRequestEvent
   | MembersEvent
   | FormatEvent
   | SpaceEvent
@@ -340,4 +377,10 @@ export type NodeEventKind = NodeEvent['kind'];
 export type EventOf<K extends NodeEventKind> = Extract<NodeEvent, { readonly kind: K }>;
 
 /** A node's environment: its access to the outside world and the sink for its events. */
-export type ServerEnv = NodeEnv<NodeEvent>;
+export interface ServerEnv extends NodeEnv<NodeEvent> {
+  /**
+   * Times requests for the slow-request log, on the same scale as `clock`. The simulator leaves it out, because
+   * reading its clock takes virtual time and would change the schedule.
+   */
+  readonly requestClock?: Pick<Clock, 'nowMs'>;
+}

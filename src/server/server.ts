@@ -141,7 +141,12 @@ interface Stoppable {
   stop(): void | Promise<void>;
 }
 
-const systemEnv = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
+const systemEnv = {
+  clock: systemClock,
+  timers: systemTimers,
+  entropy: systemEntropy,
+  requestClock: systemClock,
+};
 
 /** Shutdown logs a warning after waiting this long for the disk. */
 const slowDiskMs = 5_000;
@@ -259,7 +264,7 @@ async function startInDirectory(
     pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
-  const metrics = metricsOf(node, listeners, logs, scrubber);
+  const metrics = metricsOf(node, listeners, logs, scrubber, config);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, directory, node, report);
   const mounted = mount({ node, env: systemEnv, listeners, metrics, options, report });
@@ -319,6 +324,7 @@ function metricsOf(
   listeners: Listeners,
   { log, audit }: Logs,
   scrubber: Scrubber,
+  { raft }: NodeConfig,
 ): Metrics {
   return new Metrics({
     node,
@@ -327,6 +333,7 @@ function metricsOf(
     audit,
     clock: systemClock,
     timers: systemTimers,
+    electionTimeoutMs: raft.electionTimeoutMsMin,
     version: packageVersion,
     lostLogLines: () => log.lostLines,
   });

@@ -92,6 +92,7 @@ describe('parsing', () => {
       'service list',
       'migration status',
       'status',
+      'doctor',
       'member list',
       'member promote',
       'member replace',

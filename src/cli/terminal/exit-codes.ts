@@ -31,6 +31,10 @@ export const exitCodes = {
   determinism: 12,
   /** `sim`, `chaos`: an exception was thrown, or a node stopped unexpectedly. */
   exception: 13,
+  /** `doctor`: there are warnings, but no critical findings. */
+  warning: 14,
+  /** `doctor`: there is a critical finding. */
+  critical: 15,
   /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
 } as const;
@@ -56,6 +60,8 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
     '`sim`, `chaos`: the cluster did not recover after the faults, or a leader did not step down without a quorum',
   determinism: '`sim`: two runs of one plan differed',
   exception: '`sim`, `chaos`: an exception was thrown, or a node exited unexpectedly',
+  warning: '`doctor`: there are warnings, but no critical findings',
+  critical: '`doctor`: there is a critical finding',
   interrupted: 'interrupted by Ctrl-C',
 };
 

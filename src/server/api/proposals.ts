@@ -43,12 +43,19 @@ export interface ProposalLimits {
   readonly pendingCommandBytesMax: number;
 }
 
+/** Follows the progress of writes, without affecting it. */
+export interface ProposalObserver {
+  writeQueued(bytes: number): void;
+  committed(index: LogIndex): void;
+}
+
 /** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
 const proposalBytesMax = 2 * 1_048_576;
 
 export class Proposals {
   private readonly limits: ProposalLimits;
   private readonly principalLevel: number;
+  private readonly observer: ProposalObserver | undefined;
   private queued: PendingWrite[] = [];
   /** Keyed by log index. */
   private readonly inFlight = new AscendingMap<InFlight>();
@@ -57,7 +64,8 @@ export class Proposals {
   private bytes = 0;
 
   /** `principalLevel` is the first format level at which commands carry their principal. */
-  constructor(limits: ProposalLimits, principalLevel: number) {
+  constructor(limits: ProposalLimits, principalLevel: number, observer?: ProposalObserver) {
+    this.observer = observer;
     this.limits = limits;
     this.principalLevel = principalLevel;
   }
@@ -82,6 +90,7 @@ export class Proposals {
     this.commands++;
     this.bytes += write.bytes.length;
     this.queued.push(write);
+    this.observer?.writeQueued(write.bytes.length);
     return true;
   }
 
@@ -131,6 +140,11 @@ export class Proposals {
   /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
   appended(batches: readonly Batch[], term: Term, firstIndex: LogIndex): void {
     batches.forEach((batch, offset) => this.inFlight.set(firstIndex + offset, { term, batch }));
+  }
+
+  /** The entries through `index` are committed, and wait to be applied. */
+  committed(index: LogIndex): void {
+    this.observer?.committed(index);
   }
 
   /** The batch of an entry that this node proposed, which saves decoding the entry. */

@@ -30,6 +30,7 @@ import { HeavyReads } from './heavy-reads.js';
 import { heavyReadOf, type DeferredGet } from './deferred-get.js';
 import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
 import { runScan, type ScanResponse, type ScanRequest } from './scans.js';
+import type { RoundTimes, SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
 export type ReadFrame =
@@ -58,6 +59,8 @@ interface Read {
   isByLease: boolean;
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
+  /** The phases of its round, for the slow-request log. */
+  times: RoundTimes | undefined;
 }
 
 /** Reads that share one ReadIndex. */
@@ -65,6 +68,7 @@ interface Round {
   readonly requestId: number;
   reads: Read[];
   readonly startedMs: Millis;
+  readonly times: RoundTimes;
 }
 
 /** A confirmed round whose read index is not applied yet. */
@@ -80,6 +84,7 @@ export interface ReadsOptions {
   readonly timers: NodeTimers;
   readonly pendingReadsMax: number;
   readonly sliceMs: Millis;
+  readonly slowRequests?: Pick<SlowRequests, 'nowMs' | 'readFinished'> | undefined;
   /**
    * The first ReadIndex request id. It is random, so that a response meant for an earlier process of this
    * node is not mistaken for a current one.
@@ -192,7 +197,15 @@ export class Reads {
       nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
     const deadlineMs = nowMs + frame.timeoutMs;
     const { accessRevision } = this.options.access;
-    const read: Read = { caller, frame, deadlineMs, rejectAtMs, isByLease: false, accessRevision };
+    const read: Read = {
+      caller,
+      frame,
+      deadlineMs,
+      rejectAtMs,
+      isByLease: false,
+      accessRevision,
+      times: undefined,
+    };
     if (canSkipReadIndex) {
       this.ready.push(read);
       this.schedule();
@@ -225,7 +238,10 @@ export class Reads {
 
   private beginRound(reads: Read[], mayUseLease: boolean): void {
     const requestId = ++this.lastRequestId;
-    this.rounds.set(requestId, { requestId, reads, startedMs: this.options.clock.nowMs() });
+    const startedMs = this.options.clock.nowMs();
+    const times = { startedMs, confirmedMs: undefined, appliedMs: undefined };
+    for (const read of reads) read.times = times;
+    this.rounds.set(requestId, { requestId, reads, startedMs, times });
     this.options.requestReadIndex(requestId, mayUseLease);
     this.armDeadlineTimer();
   }
@@ -235,6 +251,7 @@ export class Reads {
       const round = this.rounds.get(requestId);
       if (round === undefined) continue;
       this.rounds.delete(requestId);
+      round.times.confirmedMs = this.options.slowRequests?.nowMs();
       if (isByLease) for (const read of round.reads) read.isByLease = true;
       if (readIndex <= this.options.stateMachine.appliedIndex) this.release(round);
       else this.waitingForIndex.push({ readIndex, round });
@@ -348,6 +365,7 @@ export class Reads {
 
   private release(round: Round): void {
     this.freshAsOfMs = Math.max(this.freshAsOfMs, round.startedMs);
+    round.times.appliedMs = this.options.slowRequests?.nowMs();
     for (const read of round.reads) this.ready.push(read);
   }
 
@@ -596,7 +614,12 @@ export class Reads {
     }
     this.pending--;
     read.caller.respond(response);
+    this.options.slowRequests?.readFinished(read, isSmallGet(response));
   }
+}
+
+function isSmallGet(response: ReadResponse): boolean {
+  return response.kind === 'got' && (response.record?.value.length ?? 0) <= smallValueBytes;
 }
 
 function failed(frame: ReadFrame, code: string, message: string): ReadResponse {

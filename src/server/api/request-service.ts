@@ -13,6 +13,7 @@ import { Proposals } from './proposals.js';
 import { Reads } from './reads.js';
 import { Requests, type RequestsOptions } from './requests.js';
 import { SessionLimiter } from './session-limiter.js';
+import { SlowRequests } from './slow-requests.js';
 import { StatusRequests } from './status-requests.js';
 
 export interface RequestServiceOptions extends Pick<RequestsOptions, 'members' | 'login' | 'access'> {
@@ -26,13 +27,18 @@ export class RequestService {
   private readonly replica: ReplicaHandle;
   private readonly statuses: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
+  private readonly slowRequests: SlowRequests | undefined;
 
   constructor(replica: ReplicaHandle, { members, login, access, health }: RequestServiceOptions) {
     this.replica = replica;
     const { context } = replica;
     const { env, config, software, stateMachine, status, wake } = context;
     const { clock, timers } = env;
-    this.proposals = new Proposals(config.limits, software.commandLevels.principal);
+    const { requestClock, report } = env;
+    const thresholdMs = config.limits.slowRequestMs;
+    if (requestClock !== undefined && thresholdMs > 0)
+      this.slowRequests = new SlowRequests({ clock: requestClock, thresholdMs, report });
+    this.proposals = new Proposals(config.limits, software.commandLevels.principal, this.slowRequests);
     this.reads = new Reads({
       access,
       stateMachine,
@@ -40,6 +46,7 @@ export class RequestService {
       timers,
       pendingReadsMax: config.limits.pendingReadsMax,
       sliceMs: config.sliceMs,
+      slowRequests: this.slowRequests,
       firstRequestId: replica.firstReadId,
       requestReadIndex: (requestId, mayUseLease) =>
         context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
@@ -85,9 +92,11 @@ export class RequestService {
       this.requests.respondToWrite(write, result),
     );
     this.formatUpgrade.applied(index, term);
+    this.slowRequests?.applied(index);
   }
 
   logIdle(): void {
+    this.slowRequests?.synced();
     if (this.proposals.hasQueued) this.replica.context.wake();
   }
 
@@ -97,6 +106,7 @@ export class RequestService {
 
   /** Fails all pending writes. Only the next leader will know their outcome. */
   dropWrites(): void {
+    this.slowRequests?.writesDropped();
     this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));
   }
 
@@ -105,6 +115,7 @@ export class RequestService {
     const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.stamp());
     const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
     const result = loop.step({ kind: 'propose', proposals })?.proposal;
+    this.slowRequests?.proposed(batches, result?.accepted === true ? result.firstIndex : undefined);
     if (result?.accepted === true) {
       this.proposals.appended(batches, result.term, result.firstIndex);
       return;

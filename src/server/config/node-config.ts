@@ -101,6 +101,13 @@ const limitsSettings = {
     unit: 'count',
     words: 'streams open on this node',
   },
+  slowRequestMs: {
+    default: 500,
+    min: 0,
+    max: millisMax,
+    unit: 'ms',
+    words: 'requests that take at least this long are logged with their phases; 0 turns that off',
+  },
 } as const satisfies Settings;
 
 /**

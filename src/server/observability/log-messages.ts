@@ -262,6 +262,18 @@ const logMessages = {
     source: ofDisk,
   },
   diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: ofDisk },
+  slowWrite: {
+    level: 'warn',
+    text: ({ operation, totalMs, queueMs, fsyncMs, replicationMs, applyMs, lastSyncMs }) =>
+      `slow write: ${operation} took ${totalMs} ms (queue ${queueMs}, fsync ${fsyncMs}, replication ${replicationMs}, apply ${applyMs}); the last sync of this node took ${lastSyncMs} ms`,
+    source: () => 'requests',
+  },
+  slowRead: {
+    level: 'warn',
+    text: ({ operation, totalMs, queueMs, replicationMs, applyMs, executeMs }) =>
+      `slow read: ${operation} took ${totalMs} ms (queue ${queueMs}, replication ${replicationMs}, apply ${applyMs}, execute ${executeMs})`,
+    source: () => 'requests',
+  },
   roundTripLong: {
     level: 'warn',
     text: ({ peer, roundTripMs, electionTimeoutMsMin }) => {

@@ -26,6 +26,7 @@ export interface MetricSource {
   readonly httpResponses?: ReadonlyMap<number, number>;
   /** Absent if the node writes no audit log. */
   readonly audit?: { readonly lostRecords: number } | undefined;
+  readonly electionTimeoutMs?: Millis;
   readonly version: string;
   /** The number of log lines that this process has dropped. */
   lostLogLines(): number;
@@ -95,6 +96,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'raft',
     read: ({ node }) => node.events.leaders,
+  },
+  kvorum_raft_election_timeout_seconds: {
+    type: 'gauge',
+    help: 'The setting `raft.electionTimeoutMsMin`.',
+    unit: 'seconds',
+    from: 'server/config',
+    read: ({ electionTimeoutMs = NaN }) => electionTimeoutMs / 1_000,
   },
   kvorum_raft_follower_lag_entries: {
     type: 'gauge',
@@ -422,6 +430,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'server/api',
     read: ({ node }) => node.gauges.pendingReads,
   },
+  kvorum_slow_requests_total: {
+    type: 'counter',
+    help: 'Reports of a `write` or `read` that exceeded `limits.slowRequestMs`, logged or not. Requests served together may count once.',
+    unit: '1',
+    from: 'server/api',
+    labelName: 'kind',
+    read: ({ node: { events } }) => labelled({ write: events.of('slowWrite'), read: events.of('slowRead') }),
+  },
   kvorum_lease_reads_total: {
     type: 'counter',
     help: 'Reads served under the leader lease, without contacting a quorum.',
@@ -517,6 +533,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/observability',
     read: ({ audit }) => audit?.lostRecords ?? 0,
+  },
+  kvorum_wall_clock_seconds: {
+    type: 'gauge',
+    help: "Unix time on this node's clock when the metrics were collected.",
+    unit: 'seconds',
+    from: 'server',
+    read: ({ clock }) => clock.wallMs() / 1_000,
   },
   kvorum_build_info: {
     type: 'gauge',

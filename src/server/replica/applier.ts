@@ -20,6 +20,8 @@ interface OwnEntry {
 
 export interface OwnEntries {
   batchOf(index: LogIndex, term: Term): OwnEntry | undefined;
+  /** The entries through `index` were handed to the applier. */
+  committed?(index: LogIndex): void;
 }
 
 /** What the applier needs of its replica. */
@@ -57,6 +59,7 @@ export class Applier {
   /** Entries must be contiguous. The Raft core bounds how many are handed out at once. */
   enqueue(entries: readonly LogEntry[]): void {
     for (const entry of entries) this.queue.push(entry);
+    this.host.ownEntries.committed?.(entries.at(-1)?.index ?? 0);
     this.schedule();
   }
 

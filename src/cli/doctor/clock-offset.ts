@@ -1,0 +1,34 @@
+// Estimates a node's clock offset from the `Date` headers of its responses, which every release sends. One header
+// is accurate to a second. A series of them shows when the second changes, which narrows the range.
+
+/** The node's clock is ahead of this machine's by at least `minMs` and at most `maxMs`. */
+export interface ClockOffset {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+/** One response, with this machine's wall clock before and after it. */
+export interface DateSample {
+  readonly sentMs: number;
+  readonly dateMs: number;
+  readonly receivedMs: number;
+}
+
+export function clockOffsetOf(samples: readonly DateSample[]): ClockOffset | undefined {
+  const dated = samples.filter(({ dateMs }) => Number.isFinite(dateMs));
+  if (dated.length === 0) return undefined;
+  const minMs = Math.max(...dated.map(({ dateMs, receivedMs }) => dateMs - receivedMs));
+  const upperBounds = dated.map(({ dateMs, sentMs }) => dateMs + 1_000 - sentMs);
+  // Node.js caches the header until a timer fires, so a stalled node can send an old one. A header is never
+  // early, so the lower bound holds, and upper bounds below it are discarded.
+  return { minMs, maxMs: Math.min(...upperBounds.filter((boundMs) => boundMs >= minMs)) };
+}
+
+/** The smallest distance between two clocks that their ranges allow. */
+export function distanceMs(one: ClockOffset, other: ClockOffset): number {
+  return Math.max(0, one.minMs - other.maxMs, other.minMs - one.maxMs);
+}
+
+export function midpointMs({ minMs, maxMs }: ClockOffset): number {
+  return (minMs + maxMs) / 2;
+}

@@ -1,0 +1,143 @@
+// Checks the cluster as a whole: its members, failure tolerance and versions, and the nodes' own warnings.
+
+import type { NodeObservation, Observation } from './observation.js';
+import { checkEach, critical, warning, type CheckResult, type Problem } from './results.js';
+
+/** Prefers the cluster's view, because this machine may reach only some of the members. */
+function isAvailable({ status, nodes }: Observation, id: string): boolean {
+  if (status.unavailable !== undefined) return !status.unavailable.includes(id);
+  return nodes.some((node) => node.id === id && node.reachable && node.state === 'running');
+}
+
+export function checkMembers(observation: Observation): CheckResult {
+  const { summary, problems } = checkEach(observation.nodes, (node) => ({
+    measured: node.reachable ? (node.role ?? 'member') : 'unreachable',
+    problems: memberProblems(observation, node),
+  }));
+  const notJoined = (observation.status.notJoined ?? []).map((node) => ({
+    ...warning('it has not joined since the restore', 'Start it with an empty data directory.'),
+    node,
+  }));
+  return { summary, problems: [...problems, ...notJoined] };
+}
+
+function memberProblems(observation: Observation, node: NodeObservation): Problem[] {
+  const { id, address, reachable, state, metricsError, reason = 'no response' } = node;
+  const reachAdvice = `Run kvorum doctor on a machine that can reach ${address} directly.`;
+  if (!reachable) {
+    if (isAvailable(observation, id))
+      return [
+        warning(
+          `it is unreachable from this machine, but the cluster counts it as available: ${reason}`,
+          reachAdvice,
+        ),
+      ];
+    if (observation.nodes.every((other) => !other.reachable))
+      return [
+        critical(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.'),
+      ];
+    const advice = `Read its log and start it again. If its machine or disk is lost, start a new node with --join and --replace ${id}.`;
+    return [warning(`the member is down or unreachable: ${reason}`, advice)];
+  }
+  const problems: Problem[] = [];
+  if (state === 'forming') {
+    problems.push(
+      warning('it waits for the cluster to bootstrap', 'Start every member of the cluster file.'),
+    );
+  } else if (state !== 'running') {
+    const advice = 'Keep the other members running until it has caught up, and check its disk.';
+    problems.push(warning('it is repairing its data from the other members and does not vote', advice));
+  } else if (!isAvailable(observation, id)) {
+    const advice = 'Check its disk, and the network and certificates between it and the other members.';
+    problems.push(warning('it runs, but the cluster counts it as unavailable', advice));
+  }
+  if (metricsError !== undefined)
+    problems.push(
+      warning(`most checks were skipped, because its metrics cannot be read: ${metricsError}`, reachAdvice),
+    );
+  return problems;
+}
+
+export function checkFailureTolerance(observation: Observation): CheckResult {
+  const { status, nodes, voters, probe } = observation;
+  if (nodes.every(({ reachable }) => !reachable)) return { summary: undefined, problems: [] };
+  const missing = voters.filter((id) => !isAvailable(observation, id));
+  const spare = voters.length - missing.length - (Math.floor(voters.length / 2) + 1);
+  // The nodes' own figure also covers a membership change in progress.
+  const tolerated = status.failuresTolerated ?? Math.max(0, spare);
+  const available = `${voters.length - missing.length} of ${voters.length} voters available`;
+  const restore = `Restart or replace ${missing.join(', ')}`;
+  const problems: Problem[] = [];
+  if (spare < 0) {
+    const advice = `${restore}. If a majority is lost for good, run kvorum backup save --data-dir on a survivor and restore that backup.`;
+    problems.push(critical(`there is no quorum: ${available}`, advice));
+  } else if (status.leader === undefined && status.hasQuorum !== true) {
+    problems.push(
+      critical(
+        'there is no leader',
+        "Repeat the check. If it persists, the nodes' warnings give the reason.",
+      ),
+    );
+  } else if (tolerated === 0 && voters.length > 2 && missing.length > 0) {
+    problems.push(
+      critical(
+        `one more failure stops the cluster: ${available}`,
+        `${restore} before any other maintenance.`,
+      ),
+    );
+  } else if (voters.length < 3) {
+    const message = `a cluster with fewer than three voters tolerates no failure`;
+    problems.push(warning(message, 'Start more nodes with --join until there are three.'));
+  }
+  // DENIED and UNSUPPORTED concern the probe alone.
+  if (probe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(probe.error.code)) {
+    const advice =
+      'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';
+    problems.push(critical(`a test write failed with ${probe.error.code}: ${probe.error.message}`, advice));
+  }
+  return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
+}
+
+export function checkVersions({ nodes }: Observation): CheckResult {
+  const describe = ({ version, formatLevelMax }: NodeObservation): string =>
+    `${version} (format ${formatLevelMax})`;
+  const { summary } = checkEach(nodes, (node) =>
+    node.reachable ? { measured: describe(node), problems: [] } : undefined,
+  );
+  const reached = nodes.filter(({ reachable }) => reachable);
+  const builds = new Set(reached.map(describe));
+  if (builds.size > 1) {
+    const advice = 'Finish the rolling upgrade: install the same version on every node, one at a time.';
+    return {
+      summary,
+      problems: [warning(`the nodes run different versions: ${[...builds].join(', ')}`, advice)],
+    };
+  }
+  // An unreachable member may run an older version.
+  const level =
+    reached.length < nodes.length ? 0 : Math.max(...reached.map(({ formatLevel = 0 }) => formatLevel));
+  const supported = reached[0]?.formatLevelMax ?? 0;
+  if (level === 0 || level >= supported) return { summary, problems: [] };
+  const message = `the cluster is at format level ${level}, but all nodes support ${supported}`;
+  return {
+    summary,
+    problems: [warning(message, 'Run kvorum upgrade once you no longer need to downgrade.')],
+  };
+}
+
+export function checkWarnings({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, ({ reachable, trouble = '', difference }) => {
+    if (!reachable) return undefined;
+    const problems: Problem[] = [];
+    if (difference !== undefined) {
+      const advice =
+        'Keep a copy of every data directory, then replace the member that differs from the majority.';
+      problems.push(critical(`the members have diverged: ${difference}`, advice));
+    }
+    if (trouble !== '')
+      problems.push(
+        warning(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."),
+      );
+    return { measured: problems.length === 0 ? 'none' : 'some', problems };
+  });
+}

@@ -1,0 +1,94 @@
+// Runs every check on an observation, and formats the outcome. The `Diagnosis` is also the JSON output.
+
+import { visible } from '../terminal/escapes.js';
+import { paint, type Color } from '../terminal/output.js';
+import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
+import { checkCertificates, checkClocks, checkRoundTrips } from './network-checks.js';
+import type { Observation } from './observation.js';
+import { checkBackups, checkDiskSpace, checkFileLimits, checkFsync, checkQuota } from './resource-checks.js';
+import type { CheckResult, Problem } from './results.js';
+
+const checks: Readonly<Record<string, (observation: Observation) => CheckResult>> = {
+  members: checkMembers,
+  'failure-tolerance': checkFailureTolerance,
+  fsync: checkFsync,
+  'disk-space': checkDiskSpace,
+  'file-limits': checkFileLimits,
+  clocks: checkClocks,
+  'round-trips': checkRoundTrips,
+  versions: checkVersions,
+  certificates: checkCertificates,
+  quota: checkQuota,
+  backups: checkBackups,
+  'node-warnings': checkWarnings,
+};
+
+type Status = 'ok' | Problem['severity'];
+
+export interface Diagnosis {
+  readonly status: Status;
+  readonly clusterId: string | null;
+  readonly checks: readonly {
+    readonly name: string;
+    readonly status: Status | 'skipped';
+    readonly summary: string;
+  }[];
+  /** Critical findings come first. */
+  readonly findings: readonly (Omit<Problem, 'node'> & {
+    readonly check: string;
+    readonly node: string | null;
+  })[];
+}
+
+export function diagnose(observation: Observation): Diagnosis {
+  const results = Object.entries(checks).map(([name, check]) => ({ name, ...check(observation) }));
+  const findings = results
+    .flatMap(({ name, problems }) =>
+      problems.map(({ severity, node = null, message, advice }) => ({
+        check: name,
+        severity,
+        node,
+        message,
+        advice,
+      })),
+    )
+    .sort((one, other) => Number(other.severity === 'critical') - Number(one.severity === 'critical'));
+  return {
+    status: statusOf(findings),
+    clusterId: observation.status.clusterId ?? null,
+    checks: results.map(({ name, summary, problems }) => ({
+      name,
+      status: summary === undefined && problems.length === 0 ? 'skipped' : statusOf(problems),
+      summary: summary ?? 'no node reported this',
+    })),
+    findings,
+  };
+}
+
+function statusOf(problems: readonly Pick<Problem, 'severity'>[]): Status {
+  if (problems.length === 0) return 'ok';
+  return problems.some(({ severity }) => severity === 'critical') ? 'critical' : 'warning';
+}
+
+const colors: Readonly<Record<Status | 'skipped', Color>> = {
+  ok: 'green',
+  skipped: 'dim',
+  warning: 'yellow',
+  critical: 'red',
+};
+
+export function diagnosisLines({ checks: results, findings }: Diagnosis): string[] {
+  const nameWidth = Math.max(...results.map(({ name }) => name.length));
+  return [
+    ...results.map(
+      ({ name, status, summary }) =>
+        `${paint(colors[status], status.padEnd(8))}  ${name.padEnd(nameWidth)}  ${visible(summary)}`,
+    ),
+    ...findings.flatMap(({ check, severity, node, message, advice }) => [
+      '',
+      `${paint(colors[severity], severity)}: ${visible(`${check}${node === null ? '' : `, node ${node}`}: ${message}`)}`,
+      `  ${visible(advice)}`,
+    ]),
+    ...(findings.length === 0 ? ['', 'no problems found'] : []),
+  ];
+}

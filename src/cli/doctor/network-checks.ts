@@ -1,0 +1,107 @@
+// Checks what nodes need to work together: round trips, clocks and certificates.
+
+import { distanceMs, midpointMs, type ClockOffset } from './clock-offset.js';
+import type { Observation } from './observation.js';
+import {
+  checkEach,
+  critical,
+  dayMs,
+  formatDuration,
+  warning,
+  type CheckResult,
+  type Problem,
+} from './results.js';
+
+/** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
+const defaultElectionTimeoutMs = 1_000;
+
+export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
+  const leader = nodes.find(({ id }) => id === status.leader);
+  const timeoutMs =
+    1_000 *
+    (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
+  // The leader keeps the last round trip of a member that has stopped responding.
+  const followers = nodes.filter(
+    ({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true,
+  );
+  const { summary, problems } = checkEach(followers, ({ id }) => {
+    const seconds = leader?.metrics?.value('kvorum_raft_follower_round_trip_seconds', id);
+    if (seconds === undefined) return undefined;
+    const measured = formatDuration(1_000 * seconds);
+    const message = `a round trip from the leader takes ${measured}, more than a third of the election timeout (${timeoutMs} ms)`;
+    const advice = `Check the network and the CPU of both nodes. If the latency is normal for this link, set raft.electionTimeoutMsMin to ${Math.round(10_000 * seconds)} and raft.electionTimeoutMsMax to twice that on all nodes.`;
+    return { measured, problems: 1_000 * seconds > timeoutMs / 3 ? [warning(message, advice)] : [] };
+  });
+  const local = checkEach(nodes, ({ roundTripMs }) =>
+    roundTripMs === undefined ? undefined : { measured: formatDuration(roundTripMs), problems: [] },
+  );
+  const parts = [
+    ...(summary === undefined ? [] : [`from the leader: ${summary}`]),
+    ...(local.summary === undefined ? [] : [`from this machine: ${local.summary}`]),
+  ];
+  return { summary: parts.length === 0 ? undefined : parts.join('; '), problems };
+}
+
+const offsetMsMax = 1_000;
+const localClock: ClockOffset = { minMs: 0, maxMs: 0 };
+
+/** Compares each clock, this machine's included, with the one that is closest to the others. */
+export function checkClocks({ nodes }: Observation): CheckResult {
+  const clocks = [localClock, ...nodes.flatMap(({ clock }) => clock ?? [])];
+  const spreadMs = (one: ClockOffset): number =>
+    clocks.reduce((sum, other) => sum + distanceMs(one, other), 0);
+  const reference = clocks.reduce((best, clock) => (spreadMs(clock) < spreadMs(best) ? clock : best));
+  const problemsOf = (name: string, clock: ClockOffset): Problem[] => {
+    if (distanceMs(clock, reference) <= offsetMsMax) return [];
+    const offsetMs = midpointMs(clock) - midpointMs(reference);
+    const message = `${name} is ${formatDuration(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others`;
+    const advice =
+      'Enable NTP on that machine, and check it with timedatectl. Certificates, token expiry and revision-at depend on the wall clock.';
+    return [warning(message, advice)];
+  };
+  const { summary, problems } = checkEach(nodes, ({ clock }) => {
+    if (clock === undefined) return undefined;
+    const tenths = Math.round(midpointMs(clock) / 100);
+    return {
+      measured: `${tenths < 0 ? '-' : '+'}${Math.abs(tenths / 10).toFixed(1)} s`,
+      problems: problemsOf('its clock', clock),
+    };
+  });
+  return {
+    summary: summary === undefined ? undefined : `relative to this machine: ${summary}`,
+    problems: [...problems, ...problemsOf('the clock of this machine', localClock)],
+  };
+}
+
+const certificateWarningMs = 14 * dayMs;
+const certificateCriticalMs = 3 * dayMs;
+
+export function checkCertificates({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, ({ metrics }) => {
+    if (metrics === undefined) return undefined;
+    const problems = metrics
+      .series('kvorum_certificate_left_seconds')
+      .flatMap(([label, seconds]) => expiryProblems(label, 1_000 * seconds));
+    if (metrics.value('kvorum_open_to_anyone') === 1) {
+      const message = 'it listens on a non-loopback address without client authentication';
+      problems.push(warning(message, 'Set up TLS with kvorum cert init, or run kvorum access enable.'));
+    }
+    const seconds = metrics.value('kvorum_certificate_left_seconds', 'node');
+    if (seconds === undefined) return { measured: 'no TLS', problems };
+    return { measured: seconds < 0 ? 'expired' : `${formatDuration(1_000 * seconds)} left`, problems };
+  });
+}
+
+/** `label` is `node`, or the fingerprint of a CA. */
+function expiryProblems(label: string, leftMs: number): Problem[] {
+  if (leftMs >= certificateWarningMs) return [];
+  const when = leftMs < 0 ? `expired ${formatDuration(-leftMs)} ago` : `expires in ${formatDuration(leftMs)}`;
+  const problem = leftMs < certificateCriticalMs ? critical : warning;
+  if (label === 'node') {
+    const advice =
+      'Run kvorum cert renew where the CA key is, or renew it with your own CA, and copy the new file to the node. It needs no restart.';
+    return [problem(`its certificate ${when}`, advice)];
+  }
+  const advice = 'Replace the CA with kvorum cert rotate. If it has been replaced, remove it from ca.crt.';
+  return [problem(`the CA certificate ${label} ${when}`, advice)];
+}

@@ -1,0 +1,141 @@
+// Collects what the checks evaluate: the cluster status, and each node's metrics and clock. It uses only requests
+// that every release with metrics serves. A failure is recorded for its node and does not end the collection.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
+import { readWholeStatus } from '../commands/status.js';
+import { clockOffsetOf, type ClockOffset, type DateSample } from './clock-offset.js';
+import { NodeHttp, type HttpOptions } from './node-http.js';
+import { Samples } from './samples.js';
+
+export interface NodeObservation extends NodeReport {
+  /** The metrics at the start and at the end of the measurement. */
+  readonly earlier?: Samples;
+  readonly metrics?: Samples;
+  readonly clock?: ClockOffset | undefined;
+  /** The shortest round trip from this machine. */
+  readonly roundTripMs?: number;
+  /** Why a node that reported its status has no metrics. */
+  readonly metricsError?: string;
+}
+
+export interface Probe {
+  /** How many probe writes were committed. */
+  readonly writes: number;
+  readonly error?: KvorumError;
+}
+
+export interface Observation {
+  readonly status: ClusterStatus;
+  readonly nodes: readonly NodeObservation[];
+  readonly voters: readonly string[];
+  readonly probe: Probe;
+}
+
+/** Longer than the second for which a node caches its metrics. */
+const measurementMs = 2_000;
+const intervalMs = 100;
+/** Lease ids count up from 1, so this one does not exist. */
+const absentLeaseId = Number.MAX_SAFE_INTEGER;
+
+export async function observe(
+  client: KvorumClient,
+  options: HttpOptions,
+  mayProbe: boolean,
+): Promise<Observation> {
+  const { timeoutMs } = options;
+  const status = await readWholeStatus(client, timeoutMs);
+  const links = status.nodes.map((node) => ({ node, http: new NodeHttp(node.address, options) }));
+  try {
+    // Every first scrape must precede the probe, and every second one must follow it.
+    const started = await Promise.all(
+      links.map(async ({ node, http }) => ({ http, node: await begin(node, http) })),
+    );
+    const probing =
+      mayProbe && status.leader !== undefined ? probeLog(client) : Promise.resolve({ writes: 0 });
+    const [probe, voters, nodes] = await Promise.all([
+      probing,
+      votersOf(client, status),
+      Promise.all(started.map(({ node, http }) => measure(node, http, probing))),
+    ]);
+    return { status, nodes, voters, probe };
+  } finally {
+    for (const { http } of links) http.close();
+  }
+}
+
+async function begin(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {
+  if (!node.reachable) return node;
+  try {
+    return { ...node, earlier: await scrape(http) };
+  } catch (error) {
+    return { ...node, metricsError: (error as Error).message };
+  }
+}
+
+async function measure(
+  node: NodeObservation,
+  http: NodeHttp,
+  probing: Promise<unknown>,
+): Promise<NodeObservation> {
+  if (node.earlier === undefined) return node;
+  try {
+    const samples: DateSample[] = [];
+    let roundTripMs = Infinity;
+    await repeat(async () => {
+      const [sentMs, startedMs] = [Date.now(), performance.now()];
+      const { dateMs } = await http.get('/livez');
+      samples.push({ sentMs, dateMs, receivedMs: Date.now() });
+      roundTripMs = Math.min(roundTripMs, performance.now() - startedMs);
+    });
+    await probing;
+    return { ...node, clock: clockOffsetOf(samples), roundTripMs, metrics: await scrape(http) };
+  } catch (error) {
+    return { ...node, metricsError: (error as Error).message };
+  }
+}
+
+async function scrape(http: NodeHttp): Promise<Samples> {
+  const samples = new Samples((await http.get('/metrics')).body);
+  if (samples.value('kvorum_raft_term') === undefined) throw new Error('the response has no kvorum metrics');
+  return samples;
+}
+
+/**
+ * An idle node does not sync. Renewing a lease that does not exist makes every node sync its log, but changes no
+ * key and no revision, and needs no permission.
+ */
+async function probeLog(client: KvorumClient): Promise<Probe> {
+  let writes = 0;
+  try {
+    await repeat(async () => {
+      await client.keepLeaseAlive(absentLeaseId).catch((error: unknown) => {
+        if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
+      });
+      writes++;
+    });
+    return { writes };
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    return { writes, error };
+  }
+}
+
+async function repeat(action: () => Promise<void>): Promise<void> {
+  const endMs = performance.now() + measurementMs;
+  do {
+    await action();
+    await sleep(intervalMs);
+  } while (performance.now() < endMs);
+}
+
+/** Older nodes do not report the voters in their status. Without a quorum, all members are assumed to vote. */
+async function votersOf(
+  client: KvorumClient,
+  { voters, leader, nodes }: ClusterStatus,
+): Promise<readonly string[]> {
+  if (voters !== undefined) return voters;
+  const members = leader === undefined ? undefined : await client.members.list().catch(() => undefined);
+  if (members === undefined) return nodes.map(({ id }) => id);
+  return members.filter(({ role }) => role !== 'learner' && role !== 'newcomer').map(({ id }) => id);
+}

@@ -1,0 +1,141 @@
+// Checks each node's disk, file limit, quota and backups. The thresholds follow the alert rules that kvorum ships.
+
+import { formatBytes } from '../terminal/output.js';
+import type { NodeObservation, Observation } from './observation.js';
+import { checkEach, critical, formatDuration, warning, type CheckResult, type Problem } from './results.js';
+import type { Samples } from './samples.js';
+
+const syncMetric = 'kvorum_log_sync_duration_seconds';
+const meanSyncMsMax = 50;
+const meanSyncMsCritical = 500;
+/** A bound of the histogram. At most one sync in a hundred may exceed it. */
+const slowSyncMs = 100;
+const slowDiskAdvice =
+  'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
+
+interface Syncs {
+  readonly count: number;
+  readonly slowCount: number;
+  readonly totalMs: number;
+}
+
+/** The syncs between two scrapes, or since the log was opened. */
+function syncsOf(metrics: Samples, earlier?: Samples): Syncs {
+  const increase = (suffix: string, label?: string): number =>
+    (metrics.value(syncMetric + suffix, label) ?? 0) - (earlier?.value(syncMetric + suffix, label) ?? 0);
+  const count = increase('_count');
+  // The histogram was reset in between.
+  if (count < 0) return syncsOf(metrics);
+  const slowCount = count - increase('_bucket', String(slowSyncMs / 1_000));
+  return { count, slowCount, totalMs: 1_000 * increase('_sum') };
+}
+
+export function checkFsync({ nodes, probe }: Observation): CheckResult {
+  return checkEach(nodes, ({ metrics, earlier, state }) => {
+    if (metrics === undefined) return undefined;
+    const recent = syncsOf(metrics, earlier);
+    // A single probe may have ended after the metrics were cached.
+    if (recent.count === 0 && probe.writes > 1 && state === 'running') {
+      const message = `completed no fsync while the cluster committed ${probe.writes} writes: its disk is stalled, or it receives no entries from the leader`;
+      const advice = `${slowDiskAdvice} If the disk is idle, check the network to the leader.`;
+      return { measured: 'stalled', problems: [critical(message, advice)] };
+    }
+    const { count, slowCount, totalMs } = recent.count > 0 ? recent : syncsOf(metrics);
+    if (count === 0) return undefined;
+    const meanMs = totalMs / count;
+    const measured = `${formatDuration(meanMs)}${recent.count > 0 ? '' : ' since its start'}`;
+    const hasSlowTail = slowCount > Math.max(1, count / 100);
+    if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
+    const message = `the disk is slow: the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
+    return {
+      measured,
+      problems: [(meanMs > meanSyncMsCritical ? critical : warning)(message, slowDiskAdvice)],
+    };
+  });
+}
+
+/** Needed for the log, in addition to space for a second copy of the store during a snapshot transfer. */
+const reserveBytes = 2 ** 30;
+
+export function checkDiskSpace({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, (node) => {
+    const { diskFreeBytes, dbBytes = 0, spaceShortage } = node;
+    if (diskFreeBytes === undefined) return undefined;
+    const measured = `${formatBytes(diskFreeBytes)} free`;
+    const advice =
+      'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
+    const neededBytes = reserveBytes + dbBytes;
+    const isLow = diskFreeBytes < neededBytes;
+    if (spaceShortage !== undefined && !isAtQuota(node)) {
+      const message = `${spaceShortage} (${measured}): the node rejects puts while it leads`;
+      const logAdvice =
+        'Compare the size of the log in kvorum status with wal.quotaBytes, and raise the quota.';
+      return { measured, problems: [critical(message, isLow ? advice : logAdvice)] };
+    }
+    const message = `the disk is nearly full: ${measured}, but the log and a snapshot may need ${formatBytes(neededBytes)}`;
+    return { measured, problems: isLow ? [warning(message, advice)] : [] };
+  });
+}
+
+/** Below this limit a node keeps fewer tables open and accepts fewer clients. */
+const fileLimitMin = 8_192;
+const openFilesShareMax = 0.8;
+
+export function checkFileLimits({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, ({ metrics }) => {
+    const [open, limit] = [metrics?.value('process_open_fds'), metrics?.value('process_max_fds')];
+    if (open === undefined || limit === undefined) return undefined;
+    const shortages = metrics?.value('kvorum_descriptor_shortages_total') ?? 0;
+    const raised = Math.max(65_536, 2 * limit);
+    const advice = `Restart the node with a higher limit: LimitNOFILE=${raised} under systemd, or ulimit -n ${raised}.`;
+    const messages = [
+      ...(limit < fileLimitMin ? [`the file descriptor limit is ${limit}, less than ${fileLimitMin}`] : []),
+      ...(open > openFilesShareMax * limit ? [`${open} of ${limit} file descriptors are in use`] : []),
+      ...(shortages > 0 ? [`opening a file had to wait for a free descriptor ${shortages} times`] : []),
+    ];
+    return { measured: `${open} of ${limit}`, problems: messages.map((message) => warning(message, advice)) };
+  });
+}
+
+function isAtQuota({ metrics }: NodeObservation): boolean {
+  return metrics?.value('kvorum_store_quota_exceeded') === 1;
+}
+
+export function checkQuota({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, (node) => {
+    const { metrics } = node;
+    if (metrics === undefined) return undefined;
+    const quotaBytes = metrics.value('kvorum_store_quota_bytes') ?? 0;
+    if (quotaBytes === 0) return { measured: 'off', problems: [] };
+    const measured = `${formatBytes(metrics.value('kvorum_store_data_bytes') ?? 0)} of ${formatBytes(quotaBytes)}`;
+    const advice = 'Delete keys, or raise store.quotaBytes on every node.';
+    const problems: Problem[] = [];
+    if (isAtQuota(node))
+      problems.push(
+        critical(`the store is at its quota (${measured}): the node rejects puts while it leads`, advice),
+      );
+    else if (metrics.value('kvorum_store_quota_warning') === 1)
+      problems.push(warning(`the store is near its quota (${measured})`, advice));
+    return { measured, problems };
+  });
+}
+
+export function checkBackups({ nodes }: Observation): CheckResult {
+  return checkEach(nodes, ({ metrics }) => {
+    if (metrics === undefined) return undefined;
+    const intervalMs = 1_000 * (metrics.value('kvorum_backup_interval_seconds') ?? 0);
+    if (intervalMs === 0) return { measured: 'not scheduled', problems: [] };
+    const ageMs = 1_000 * (metrics.value('kvorum_backup_age_seconds') ?? 0);
+    const hasBackup = metrics.value('kvorum_backup_last_success_timestamp_seconds') !== 0;
+    const advice =
+      "Check that the backup directory is writable and has free space; the node's log has the cause. Meanwhile, run kvorum backup save.";
+    const problems: Problem[] = [];
+    if (metrics.value('kvorum_backup_failing') === 1)
+      problems.push(warning('the last scheduled backup failed', advice));
+    if (ageMs > 2 * intervalMs) {
+      const message = `no backup has succeeded for ${formatDuration(ageMs)}, although one is due every ${formatDuration(intervalMs)}`;
+      problems.push(critical(message, advice));
+    }
+    return { measured: hasBackup ? `${formatDuration(ageMs)} old` : 'none yet', problems };
+  });
+}

@@ -1,0 +1,57 @@
+// The results of checks, and the formatting that their messages share.
+
+import type { NodeObservation } from './observation.js';
+
+/** Something to act on. `warning` can wait for working hours; `critical` cannot. */
+export interface Problem {
+  readonly severity: 'warning' | 'critical';
+  /** Absent if the problem concerns the cluster or this machine. */
+  readonly node?: string;
+  readonly message: string;
+  readonly advice: string;
+}
+
+export interface CheckResult {
+  /** What was measured; `undefined` if nothing could be. */
+  readonly summary: string | undefined;
+  readonly problems: readonly Problem[];
+}
+
+/** The result of a check on one node. */
+export interface NodeResult {
+  readonly measured: string;
+  readonly problems: readonly Omit<Problem, 'node'>[];
+}
+
+/** Runs a check on each node. It returns `undefined` if it has no data, and the summary then says so. */
+export function checkEach(
+  nodes: readonly NodeObservation[],
+  check: (node: NodeObservation) => NodeResult | undefined,
+): CheckResult {
+  const results = nodes.map((node) => ({ id: node.id, result: check(node) }));
+  const parts = results.map(({ id, result }) => `${id} ${result?.measured ?? 'unknown'}`);
+  return {
+    summary: results.some(({ result }) => result !== undefined) ? parts.join(', ') : undefined,
+    problems: results.flatMap(({ id, result }) =>
+      (result?.problems ?? []).map((one) => ({ ...one, node: id })),
+    ),
+  };
+}
+
+export function warning(message: string, advice: string): Problem {
+  return { severity: 'warning', message, advice };
+}
+
+export function critical(message: string, advice: string): Problem {
+  return { severity: 'critical', message, advice };
+}
+
+export const dayMs = 86_400_000;
+
+export function formatDuration(durationMs: number): string {
+  if (durationMs < 1_000) return `${durationMs.toFixed(durationMs < 10 ? 1 : 0)} ms`;
+  if (durationMs < 120_000) return `${(durationMs / 1_000).toFixed(1)} s`;
+  if (durationMs < 7_200_000) return `${Math.round(durationMs / 60_000)} minutes`;
+  if (durationMs < 2 * dayMs) return `${Math.round(durationMs / 3_600_000)} hours`;
+  return `${Math.floor(durationMs / dayMs)} days`;
+}

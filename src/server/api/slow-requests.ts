@@ -1,0 +1,186 @@
+// Reports requests that take longer than `limits.slowRequestMs`, with the time spent in each phase. The writes
+// of a log entry share their phases, as do the reads of a ReadIndex round, so the clock is read per entry and
+// per round rather than per request. Reports contain no keys and no values.
+
+import type { Clock, Millis, Report } from '../../base/env.js';
+import type { LogIndex } from '../../raft/types.js';
+import type { EventOf } from '../events.js';
+import type { Caller } from './caller.js';
+import type { Batch } from './proposals.js';
+
+export interface SlowRequestsOptions {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly thresholdMs: Millis;
+  readonly report: Report<EventOf<'slowWrite' | 'slowRead'>>;
+}
+
+/** A log entry that this node proposed and has not applied yet. */
+interface TimedEntry {
+  readonly index: LogIndex;
+  readonly batch: Batch;
+  /** The arrival of its oldest write. */
+  readonly arrivedMs: Millis;
+  readonly proposedMs: Millis;
+  syncedMs: Millis | undefined;
+  committedMs: Millis | undefined;
+}
+
+/** The arrival time of the writes from number `sequence` on. */
+interface Arrival {
+  readonly sequence: number;
+  readonly atMs: Millis;
+}
+
+/** The phases of a ReadIndex round. */
+export interface RoundTimes {
+  readonly startedMs: Millis;
+  confirmedMs: Millis | undefined;
+  appliedMs: Millis | undefined;
+}
+
+export interface TimedRead {
+  readonly caller: Pick<Caller, 'principal'>;
+  readonly frame: { readonly kind: string; readonly timeoutMs: Millis };
+  readonly deadlineMs: Millis;
+  /** `undefined` for a read that needed no ReadIndex. */
+  readonly times: RoundTimes | undefined;
+}
+
+/** A backlog is proposed in parts, so its arrival time is sampled again after this many bytes. */
+const arrivalSampleBytes = 65_536;
+/** Small gets of one round are served together, so only the first and then one in this many is timed. */
+const getSampleCount = 64;
+
+export class SlowRequests {
+  private readonly options: SlowRequestsOptions;
+  /** Both lists are in order of arrival, and bounded by the limits on pending writes. */
+  private arrivals: Arrival[] = [];
+  private entries: TimedEntry[] = [];
+  private queuedCount = 0;
+  private takenCount = 0;
+  private bytesSinceSample = 0;
+  private syncStartedMs: Millis | undefined;
+  private lastSyncMs: Millis = 0;
+  private lastRound: RoundTimes | undefined;
+  private untimedGets = 0;
+
+  constructor(options: SlowRequestsOptions) {
+    this.options = options;
+  }
+
+  nowMs(): Millis {
+    return this.options.clock.nowMs();
+  }
+
+  writeQueued(bytes: number): void {
+    if (this.queuedCount === this.takenCount || this.bytesSinceSample >= arrivalSampleBytes) {
+      this.arrivals.push({ sequence: this.queuedCount, atMs: this.nowMs() });
+      this.bytesSinceSample = 0;
+    }
+    this.queuedCount++;
+    this.bytesSinceSample += bytes;
+  }
+
+  /** The batches became consecutive entries from `firstIndex`, or were rejected if that is `undefined`. */
+  proposed(batches: readonly Batch[], firstIndex: LogIndex | undefined): void {
+    const proposedMs = this.nowMs();
+    if (firstIndex !== undefined) this.syncStartedMs = proposedMs;
+    batches.forEach((batch, offset) => {
+      const arrivedMs = this.takeArrival(batch.writes.length) ?? proposedMs;
+      if (firstIndex === undefined) return;
+      const index = firstIndex + offset;
+      this.entries.push({ index, batch, arrivedMs, proposedMs, syncedMs: undefined, committedMs: undefined });
+    });
+  }
+
+  /** Everything proposed so far is on this node's disk. */
+  synced(): void {
+    if (this.syncStartedMs === undefined) return;
+    const nowMs = this.nowMs();
+    this.lastSyncMs = nowMs - this.syncStartedMs;
+    this.syncStartedMs = undefined;
+    this.stamp('syncedMs', Infinity, nowMs);
+  }
+
+  committed(index: LogIndex): void {
+    if (this.entries.length > 0) this.stamp('committedMs', index, this.nowMs());
+  }
+
+  applied(index: LogIndex): void {
+    const entry = this.entries[0];
+    if (entry?.index !== index) return;
+    this.entries.shift();
+    this.checkEntry(entry, 'applied');
+  }
+
+  /** The pending writes have failed, because this node no longer leads. */
+  writesDropped(): void {
+    const [oldest] = this.entries;
+    if (oldest !== undefined) this.checkEntry(oldest, 'unknown');
+    this.entries = [];
+    this.arrivals = [];
+    this.takenCount = this.queuedCount;
+  }
+
+  /** `isSmallGet`: the read was a successful get that was served inline. */
+  readFinished({ caller, frame, deadlineMs, times }: TimedRead, isSmallGet: boolean): void {
+    if (isSmallGet && times === this.lastRound && ++this.untimedGets < getSampleCount) return;
+    this.lastRound = times;
+    this.untimedGets = 0;
+    const nowMs = this.nowMs();
+    const arrivedMs = deadlineMs - frame.timeoutMs;
+    if (nowMs - arrivedMs < this.options.thresholdMs) return;
+    const startedMs = times?.startedMs ?? arrivedMs;
+    const confirmedMs = times === undefined ? arrivedMs : (times.confirmedMs ?? nowMs);
+    const appliedMs = times === undefined ? arrivedMs : (times.appliedMs ?? nowMs);
+    this.options.report({
+      kind: 'slowRead',
+      operation: frame.kind,
+      principal: caller.principal.name,
+      totalMs: Math.round(nowMs - arrivedMs),
+      queueMs: Math.round(startedMs - arrivedMs),
+      replicationMs: Math.round(confirmedMs - startedMs),
+      applyMs: Math.round(appliedMs - confirmedMs),
+      executeMs: Math.round(nowMs - appliedMs),
+    });
+  }
+
+  /** Removes the next `count` writes from the queue, and returns the arrival time of the first. */
+  private takeArrival(count: number): Millis | undefined {
+    while ((this.arrivals[1]?.sequence ?? Infinity) <= this.takenCount) this.arrivals.shift();
+    this.takenCount += count;
+    return this.arrivals[0]?.atMs;
+  }
+
+  /** Sets the time of a phase in the entries through `index` that lack it. Those are at the end of the list. */
+  private stamp(phase: 'syncedMs' | 'committedMs', index: LogIndex, nowMs: Millis): void {
+    for (let position = this.entries.length - 1; position >= 0; position--) {
+      const entry = this.entries[position] as TimedEntry;
+      if (entry[phase] !== undefined) return;
+      if (entry.index <= index) entry[phase] = nowMs;
+    }
+  }
+
+  private checkEntry(entry: TimedEntry, outcome: 'applied' | 'unknown'): void {
+    const nowMs = this.nowMs();
+    const { batch, arrivedMs, proposedMs, committedMs = nowMs } = entry;
+    const [oldest] = batch.writes;
+    if (nowMs - arrivedMs < this.options.thresholdMs || oldest === undefined) return;
+    // Followers can commit an entry before the leader's own sync ends. The write then waits no longer for it.
+    const syncedMs = Math.min(entry.syncedMs ?? nowMs, committedMs);
+    this.options.report({
+      kind: 'slowWrite',
+      operation: oldest.command.operation.kind,
+      principal: oldest.caller.principal.name,
+      outcome,
+      totalMs: Math.round(nowMs - arrivedMs),
+      queueMs: Math.round(proposedMs - arrivedMs),
+      fsyncMs: Math.round(syncedMs - proposedMs),
+      replicationMs: Math.round(committedMs - syncedMs),
+      applyMs: Math.round(nowMs - committedMs),
+      lastSyncMs: Math.round(this.lastSyncMs),
+      writes: batch.writes.length,
+      bytes: batch.payload.length,
+    });
+  }
+}

@@ -1,0 +1,125 @@
+// The phases that the slow-request log attributes to writes and reads.
+
+import { expect, test } from 'vitest';
+import { anonymous } from '../../src/server/api/caller.js';
+import type { Batch } from '../../src/server/api/proposals.js';
+import { SlowRequests, type RoundTimes, type TimedRead } from '../../src/server/api/slow-requests.js';
+import type { NodeEvent } from '../../src/server/events.js';
+
+const caller = { principal: anonymous };
+
+function batchOf(count: number): Batch {
+  const write = { caller, command: { operation: { kind: 'put', key: 'a-key', value: 'a-value' } } };
+  return { payload: new Uint8Array(40), writes: new Array(count).fill(write) } as unknown as Batch;
+}
+
+/** `at(time)` sets the clock and returns the log. */
+function setUp(): { at: (timeMs: number) => SlowRequests; events: NodeEvent[]; clockReads: () => number } {
+  const events: NodeEvent[] = [];
+  let [timeMs, reads] = [0, 0];
+  const clock = { nowMs: () => (reads++, timeMs) };
+  const log = new SlowRequests({ clock, thresholdMs: 100, report: (event) => events.push(event) });
+  return { at: (nowMs) => ((timeMs = nowMs), log), events, clockReads: () => reads };
+}
+
+test.each([
+  [99, 0],
+  [100, 1],
+])('a write of %i ms is reported %i times', (totalMs, count) => {
+  const { at, events } = setUp();
+  at(0).writeQueued(20);
+  at(0).proposed([batchOf(1)], 7);
+  at(totalMs).applied(7);
+  expect(events).toHaveLength(count);
+});
+
+test('the oldest write of an entry is split into phases, without its key or value', () => {
+  const { at, events } = setUp();
+  at(1_000).writeQueued(20);
+  at(1_005).writeQueued(20);
+  at(1_010).proposed([batchOf(2)], 7);
+  at(1_030).synced();
+  at(1_040).committed(6);
+  at(1_041).applied(6);
+  at(1_070).committed(7);
+  at(1_150).applied(7);
+  const phases = { totalMs: 150, queueMs: 10, fsyncMs: 20, replicationMs: 40, applyMs: 80, lastSyncMs: 20 };
+  const what = { operation: 'put', principal: 'anonymous', outcome: 'applied', writes: 2, bytes: 40 };
+  expect(events).toEqual([{ kind: 'slowWrite', ...what, ...phases }]);
+});
+
+test('a slow leader disk that followers overtake shows in the queue time and the last sync', () => {
+  const { at, events } = setUp();
+  at(0).writeQueued(20);
+  at(0).proposed([batchOf(1)], 1);
+  at(2).committed(1);
+  at(3).applied(1);
+  at(4).writeQueued(20);
+  at(300).synced();
+  at(300).proposed([batchOf(1)], 2);
+  at(302).committed(2);
+  at(303).applied(2);
+  expect(events).toMatchObject([{ queueMs: 296, fsyncMs: 2, replicationMs: 0, applyMs: 1, lastSyncMs: 300 }]);
+});
+
+test('each part of a backlog has its own arrival time, also after a rejected proposal', () => {
+  const { at, events } = setUp();
+  for (const timeMs of [0, 50, 120]) at(timeMs).writeQueued(1_000_000);
+  at(200).proposed([batchOf(1)], undefined);
+  at(400).proposed([batchOf(1), batchOf(1)], 1);
+  at(410).committed(1);
+  at(430).committed(2);
+  at(430).applied(1);
+  at(430).applied(2);
+  expect(events).toMatchObject([
+    { queueMs: 350, applyMs: 20 },
+    { queueMs: 280, applyMs: 0 },
+  ]);
+});
+
+test('writes that fail with the leadership are reported once, and do not affect later ones', () => {
+  const { at, events } = setUp();
+  at(0).writeQueued(20);
+  at(0).proposed([batchOf(1)], 1);
+  at(5).synced();
+  at(6).writeQueued(20);
+  at(2_000).writesDropped();
+  at(9_000).writeQueued(20);
+  at(9_000).proposed([batchOf(1)], 1);
+  at(9_001).applied(1);
+  expect(events).toMatchObject([{ outcome: 'unknown', fsyncMs: 5, replicationMs: 1_995, applyMs: 0 }]);
+});
+
+function readOf(kind: string, times?: RoundTimes): TimedRead {
+  return { caller, frame: { kind, timeoutMs: 5_000 }, deadlineMs: 5_000, times };
+}
+
+test.each([
+  ['served', { startedMs: 10, confirmedMs: 30, appliedMs: 70 }, [10, 20, 40, 130]],
+  ['never confirmed', { startedMs: 10, confirmedMs: undefined, appliedMs: undefined }, [10, 190, 0, 0]],
+  ['never applied', { startedMs: 10, confirmedMs: 30, appliedMs: undefined }, [10, 20, 170, 0]],
+  ['serializable', undefined, [0, 0, 0, 200]],
+])(
+  'a read that was %s is split into phases',
+  (_name, times, [queueMs, replicationMs, applyMs, executeMs]) => {
+    const { at, events } = setUp();
+    at(99).readFinished(readOf('range', times), false);
+    at(200).readFinished(readOf('range', times), false);
+    const phases = { totalMs: 200, queueMs, replicationMs, applyMs, executeMs };
+    expect(events).toEqual([{ kind: 'slowRead', operation: 'range', principal: 'anonymous', ...phases }]);
+  },
+);
+
+test('the clock is read per entry and per round, not per request', () => {
+  const { at, clockReads } = setUp();
+  const log = at(0);
+  for (let count = 0; count < 60; count++) log.writeQueued(300);
+  log.proposed([batchOf(60)], 1);
+  log.synced();
+  log.committed(1);
+  log.applied(1);
+  expect(clockReads()).toBe(5);
+  const read = readOf('get', { startedMs: 0, confirmedMs: 0, appliedMs: 0 });
+  for (let count = 0; count < 60; count++) log.readFinished(read, true);
+  expect(clockReads()).toBe(6);
+});
