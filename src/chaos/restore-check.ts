@@ -1,7 +1,7 @@
-// Splits the history of a run in which the cluster was lost and restored from a backup while clients kept
-// working. The part before the loss gets the usual checks. After the restore, every write up to the backup's
-// revision must exist once, every later one must be gone, and new operations must continue that history.
-// This module performs no I/O.
+// Splits the history of a chaos run at the point where the cluster was lost and restored from a backup. The
+// part before the loss gets the usual checks. For the part after the restore, three rules apply: every write
+// up to the backup's revision exists once, every later write is gone, and new operations continue from that
+// state. This file performs no I/O.
 
 import { revisionsRaisedByMin, secondRevisions } from '../kv/backup/writer.js';
 import type { HistoryOperation } from '../sim/history/file.js';

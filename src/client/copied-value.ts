@@ -1,5 +1,5 @@
-// Lets `kvorum import` and `kvorum mirror` write values that an etcd client stored, which may exceed the limit
-// of the native API. It is not part of the public API.
+// Lets `kvorum import` and `kvorum mirror` copy values that an etcd client stored, which may be larger than
+// the native API's value limit. It is not part of the public API.
 
 import { kvLimits } from '../kv/commands.js';
 

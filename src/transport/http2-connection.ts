@@ -1,6 +1,6 @@
-// A connection that speaks HTTP/2, as the listener hands it to the protocol's server. Its input is delivered in
-// small pieces and time slices. Left to itself, `node:http2` would parse megabytes of requests in one
-// event-loop tick, and a flood of them would delay Raft's heartbeats.
+// Wraps an HTTP/2 connection so that its input reaches the HTTP/2 server in small pieces and time slices.
+// Without this, `node:http2` would parse megabytes of requests in one event-loop tick, and a flood of them
+// would delay Raft's heartbeats.
 
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';

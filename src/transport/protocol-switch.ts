@@ -1,4 +1,4 @@
-// Tells HTTP/2 from HTTP/1.1 on one port by a connection's first bytes, with or without TLS.
+// Distinguishes HTTP/2 from HTTP/1.1 on one port by a connection's first bytes, with or without TLS.
 
 import type { Socket } from 'node:net';
 import type { Identity } from '../base/env.js';

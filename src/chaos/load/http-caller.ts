@@ -1,6 +1,7 @@
-// A sequential caller of the HTTP API, which records its operations for the history checkers. It takes the API
-// at its word: 504 or a broken connection is an unknown outcome, and any other error means that nothing was
-// changed. It has no sockets or timers of its own, so it also runs against a simulated cluster.
+// A sequential caller of the HTTP API, which records its operations for the history checkers. It relies on
+// the API's contract: status 504 or a broken connection means an unknown outcome, and any other error means
+// that nothing was changed. It has no sockets or timers of its own, so it also runs against a simulated
+// cluster.
 
 import type { Prng } from '../../base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../sim/history/file.js';

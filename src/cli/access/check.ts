@@ -1,5 +1,5 @@
-// `kvorum access check`: finds what would fail after `enable`. Each node knows only its own callers, so every
-// member is asked.
+// `kvorum access check`: lists the recent callers that would be denied once access control is enabled. Each
+// node knows only its own callers, so every member is queried.
 
 import { KvorumError, type AccessUnknownCaller } from '../../client/index.js';
 import { Finding } from '../terminal/exit-codes.js';

@@ -1,4 +1,5 @@
-// What the subcommands of `kvorum access` share: the connection, changes to the table, and repeatable options.
+// Helpers for the subcommands of `kvorum access`: connecting, applying changes to users and roles, and
+// parsing repeatable options.
 
 import type { Command } from 'commander';
 import type { Access, AccessChangeOptions, AccessVersion } from '../../client/index.js';

@@ -1,7 +1,7 @@
-// Waits for the response to a session's first write after the caller has abandoned that write. Only this
-// response shows whether the cluster opened the session, so later writes wait for it. If they were sent in a
-// session that was never opened and then retried, they would fail with SESSION_EXPIRED and an unknown
-// outcome. The abandoned write itself is never retried.
+// Handles a session whose first write was abandoned by its caller (timeout or abort). The first write is what
+// opens a session, and only its response shows whether the cluster did so. Later writes therefore wait for
+// that response. Otherwise they could fail with SESSION_EXPIRED and an unknown outcome. The abandoned write
+// itself is never retried.
 
 import type { Connection } from './connection.js';
 import type { EngineContext } from './context.js';

@@ -1,8 +1,10 @@
-// Tracks the cluster time that one node reports. The client needs a recent cluster time to create a session.
-// The time comes from the handshake and from the leader's own notices; if it is too old, a ping requests
-// it. An older node cannot answer that ping, so a separate short-lived link reads its hello instead. Locally
-// elapsed time is never added, because cluster time may have stood still, and a session's creation time must
-// not be ahead of cluster time.
+// Tracks the cluster time that one node reports. Cluster time is the replicated clock that expires sessions
+// and leases, and the client needs a recent value to create a session.
+//
+// The value comes from the handshake and from the leader's notifications. If it is too old, the client
+// requests it with a ping. Older nodes do not return it in a ping response, so the client opens a short-lived
+// second connection to them and reads it from the handshake. The client never adds locally elapsed time:
+// cluster time stops while there is no leader, and a session's creation time must not be ahead of it.
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';

@@ -1,6 +1,6 @@
 // Detects dead connections with pings, and detects that this machine was suspended. The timeout starts when
-// the client begins to wait for a response. A client that stalled itself must not blame the node, because it
-// has not yet read what the node sent meanwhile.
+// the client begins to wait for a response. If the client's own event loop was blocked, that time does not
+// count against the node, because the response may be waiting unread in the socket.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EngineContext } from './context.js';

@@ -1,6 +1,6 @@
-// Chooses a node that relays this client's requests while the client cannot connect to the leader, as behind a
-// port forward or a load balancer. A direct connection is always preferred, so relaying starts only after one
-// has had its chance.
+// Chooses a node that relays this client's requests while the client cannot connect to the leader, for
+// example through a forwarded port or a load balancer. A direct connection is always preferred, so relaying
+// starts only after a direct attempt has failed or timed out.
 
 import type { Connection } from './connection.js';
 

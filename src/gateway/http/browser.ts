@@ -1,5 +1,6 @@
-// Keeps web pages away from a node. A page can make a browser send requests to any address, with the user's
-// client certificate, and through DNS rebinding it can also read the responses (etcd-io/etcd#9353).
+// Rejects requests that a malicious web page could send through a user's browser. A page can make a browser
+// send requests to any address, with the user's client certificate, and through DNS rebinding it can also
+// read the responses (etcd-io/etcd#9353).
 
 import { isIP } from 'node:net';
 import type { ApiRequest } from '../../base/http.js';

@@ -1,5 +1,6 @@
-// Encodes a watch as server-sent events. An `id` is a revision through which the caller has everything, so it is
-// never sent in the middle of a revision or of a resync. A caller that resumes there, on any node, misses nothing.
+// Encodes a watch as server-sent events. An event's `id` is a revision up to which the caller has received
+// every change, so no `id` is sent in the middle of a revision or of a resync. A caller that resumes from an
+// `id`, on any node, misses nothing.
 
 import { assertNever, defined } from '../../base/assert.js';
 import type { Clock } from '../../base/env.js';

@@ -1,9 +1,9 @@
-// Applies a write at most once per `Idempotency-Key`, on whichever nodes its copies arrive. The write runs inside
-// a transaction that also stores a record of it, and only if no such record exists.
+// Applies a write at most once per `Idempotency-Key`, even if its retries reach different nodes. The write
+// runs inside a transaction that also stores a record of the key, and only if no such record exists.
 //
-// Records are filed by hour, so that old ones can be deleted by prefix (request-sweeper.ts). A request looks at
-// the previous and the next hour too: a record therefore counts for at least an hour, and the nodes' clocks may
-// differ.
+// Records are grouped under one prefix per hour, so that old ones can be deleted by prefix
+// (request-sweeper.ts). A request also checks the previous and the next hour. A record is therefore honored
+// for at least an hour, even if the nodes' clocks differ.
 
 import { createHash } from 'node:crypto';
 import { defined } from '../../base/assert.js';

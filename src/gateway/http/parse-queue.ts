@@ -1,5 +1,6 @@
-// Parses large request bodies one at a time, and after each leaves the event loop free for as long as it took.
-// The largest take over 100 ms, so a few that arrive together would otherwise delay heartbeats into an election.
+// Parses large request bodies one at a time. After each body it pauses for as long as the parsing took, so
+// that other work can run. The largest bodies take over 100 ms to parse, so several at once could delay
+// heartbeats enough to cause an election.
 
 import { KvorumError } from '../../base/errors.js';
 import type { ApiRequest } from '../../base/http.js';

@@ -1,5 +1,6 @@
-// Deletes the idempotency records that no request looks at any more. Only the leader does, so that the nodes do
-// not repeat each other's work. Leases are not used, because their number is limited and a restore ends them.
+// Deletes expired idempotency records. Only the leader does this, so that the nodes do not repeat each
+// other's work. The records are not attached to leases, because the number of leases is limited and a restore
+// revokes them.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { Report, TimerHandle } from '../../base/env.js';

@@ -1,5 +1,6 @@
-// Lets a request pull the events of a watch. Credit returns only when the next events are requested, so a
-// caller that reads slowly costs at most one window of memory and catches up from history.
+// Buffers the events of a watch until an HTTP request reads them. Flow-control credit is returned to the node
+// only when the next events are requested. A slow reader therefore holds at most one window of memory, and
+// later catches up from history.
 
 import type { TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
-// Counts the keys of a range at one revision. While all later writes are still in the memtables, a stored key
-// that no memtable has changed existed at that revision, so the store is asked for keys only. At an older
-// revision each key's head decides, and the rest of the range is scanned.
+// Counts the keys of a range at one revision. For a recent revision, whose later writes are all still in the
+// memtables, it only needs to list the stored keys and correct for those memtables. For an older revision it
+// reads each key's latest metadata (its head), and falls back to a scan where that is not enough.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';

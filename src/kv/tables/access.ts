@@ -1,6 +1,7 @@
-// The access table: users, roles, tokens and the switch. It stores items and undoes a failed command; the
-// rules for changing them are in operations/access. Items are immutable, so a reader may keep one and compare
-// it by identity. The order of the maps differs between replicas, so no result may depend on it.
+// The access table: users, roles, tokens, and whether access control is enabled. It stores items and rolls
+// back a failed command; the rules for changing them are in operations/access. Items are immutable, so a
+// reader may keep one and compare it by identity. The order of the maps differs between replicas, so no
+// result may depend on it.
 
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';

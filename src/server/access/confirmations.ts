@@ -1,6 +1,6 @@
-// Tracks whether this node's access table is current. A refusal is final only after a ReadIndex round, because
-// the missing right or token may be new. Permission for a stale read or a stream holds only while such rounds
-// keep succeeding, because a partitioned node would never learn of a revocation.
+// Tracks whether this node's access table is up to date. A request is denied only after a ReadIndex round,
+// because the missing right or token may have just been created. Stale reads and open streams stay authorized
+// only while such rounds keep succeeding, because a partitioned node would never learn of a revocation.
 
 import type { Clock, Millis, NodeTimers } from '../../base/env.js';
 import type { ReadBarrier } from '../replica/read-barrier.js';

@@ -1,4 +1,4 @@
-// The two ways in which a node hashes the password of a login.
+// Hashes the password of a login. There are two implementations of one interface.
 
 import type { ByteString } from '../../base/bytes.js';
 import { hashPassword, hashPasswordSync } from '../../certificates/passwords.js';

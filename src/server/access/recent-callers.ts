@@ -1,5 +1,5 @@
-// Remembers which principals have called this replica and when, also while access control is off, so that an
-// operator can find the clients that enabling it would refuse.
+// Records which principals have called this replica and when, even while access control is off. An operator
+// can thus find the clients that would be denied once it is enabled.
 
 import type { Millis } from '../../base/env.js';
 import type { PrincipalName } from '../../kv/commands.js';

@@ -1,5 +1,5 @@
-// Decides whether a principal has the rights that a request needs, by this node's table as it is now. A refusal
-// names the missing right and repeats only what the request said.
+// Checks a principal's rights against this node's current access table, and builds the error if a right is
+// missing. The error names that right and contains only keys from the request itself, so it reveals no data.
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import { visibleJson } from '../../base/text.js';

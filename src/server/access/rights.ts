@@ -1,6 +1,6 @@
-// `rightsOf`: what a request or stream needs, regardless of its protocol and its caller. It depends only on
-// the request, so a transaction needs the rights of both branches. Anything that reveals a key's value or
-// metadata needs read, even as part of a write.
+// `rightsOf` computes the rights that a request or stream requires, regardless of its protocol and its
+// caller. The result depends only on the request, so a transaction requires the rights of both branches.
+// Anything that reveals a key's value or metadata requires read access, even as part of a write.
 
 import { assertNever } from '../../base/assert.js';
 import { prefixEnd, type ByteString } from '../../base/bytes.js';

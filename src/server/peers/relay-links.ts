@@ -1,4 +1,4 @@
-// What the relay needs from the links between members.
+// The interface through which the request relay (server/relay) uses the links between members.
 
 import type { NodeId } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';

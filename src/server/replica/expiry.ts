@@ -1,6 +1,7 @@
-// Expiry, on the leader. When a session or lease is due by cluster time, or history is too old, the leader
-// proposes an entry that expires or compacts it. Apply checks the deadlines again. One such entry is in
-// flight at a time, and an idle cluster writes none.
+// Expires sessions, leases and old history, on the leader. When a session or lease is due by cluster time, or
+// history is too old, the leader proposes an entry that expires or compacts it. Each replica checks the
+// deadlines again when it applies the entry. One such entry is in flight at a time, and an idle cluster
+// writes none.
 
 import type { LeaderCommand } from '../../kv/commands.js';
 import type { LogIndex } from '../../raft/types.js';

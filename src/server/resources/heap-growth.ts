@@ -1,7 +1,7 @@
-// Fixes how far V8 lets the heap grow between full collections. By default V8 chooses 1.1 to 4 times the live
-// size from the allocation rate, and counts buffers against the limit but not in the rate. Large values then
-// cause a full collection every few requests, costing a third of all CPU time, and small values use more
-// memory than needed. See docs/performance.md.
+// Sets a fixed factor by which V8 lets the heap grow between full garbage collections. By default V8 chooses
+// 1.1 to 4 times the live size from the allocation rate. It counts buffers against that limit but not in the
+// rate. Large values then cause a full collection every few requests, costing a third of all CPU time, and
+// small values use more memory than needed. See docs/performance.md.
 
 import { setFlagsFromString } from 'node:v8';
 

@@ -1,10 +1,11 @@
-// Sends one snapshot to one peer. After the offer and the peer's cursor, it sends the history after the
-// cursor, the history written meanwhile, the tables (such as sessions), and the applied record. Under write
-// load it leaves nearly half of the time to writes.
+// Sends one snapshot to one peer. The sender offers the snapshot, and the peer responds with a cursor that
+// marks the history it already has. The sender then sends the history after that cursor, the history written
+// meanwhile, the tables (such as sessions), and the applied record. Under write load it pauses for nearly
+// half of the time, so that writes keep going.
 //
-// At most one window of chunks is unacknowledged. It moves to a newer view rather than finish on one far
-// behind the store, because the receiver would need log entries that are gone by then. Notifying the Raft
-// core is left to the caller.
+// At most one window of chunks is unacknowledged. If the store advances far beyond the view being sent, the
+// sender switches to a newer view, because the receiver would otherwise need log entries that have been
+// compacted. The caller notifies the Raft core.
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
-// Manages the marker file `anonymous.json`, which records that this node admits clients without a
-// certificate, or did on its last run. The marker stays until everything that such clients created has ended,
-// so a node that restarts with other settings still knows about those clients.
+// Manages the marker file `anonymous.json`, which records that this node accepts clients without a
+// certificate, or did on its last run. The marker stays until the sessions and leases of such clients have
+// ended, so that a node that restarts with stricter settings can still clean them up.
 
 import type { Disk } from '../../base/env.js';
 import { writeJsonFile } from './json-file.js';

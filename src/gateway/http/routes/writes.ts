@@ -1,4 +1,4 @@
-// What the routes that write have in common.
+// Parameters and responses shared by the HTTP routes that write.
 
 import { defined } from '../../../base/assert.js';
 import type { WriteOptions } from '../../../client/options.js';

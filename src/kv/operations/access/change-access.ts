@@ -1,5 +1,6 @@
-// The operation that changes users, roles, tokens and the switch. It writes no key, so it has no revision. On
-// success and on a conflict, the result's `count` is the version of the table.
+// The operation that changes users, roles and tokens, and enables or disables access control. It writes no
+// key, so it has no revision. On success and on a conflict, the result's `count` is the version of the access
+// table.
 
 import { packRejection, userNameOf, type AccessRejection } from '../../access/model.js';
 import type { CachedResult, ChangeAccessOperation } from '../../commands.js';

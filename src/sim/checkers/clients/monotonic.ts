@@ -1,7 +1,7 @@
-// Checks the state that only grows within a process (Figure 2): `currentTerm`, `commitIndex` and
-// `lastApplied`. The vote changes only with the term, and the durably applied index survives restarts. Also
-// checks base <= durably applied <= applied <= committed <= last: the log is compacted only up to what the
-// store holds durably (§5.1).
+// Checks the Raft state that must never decrease within a process (Figure 2): `currentTerm`, `commitIndex`
+// and `lastApplied`. The vote changes only with the term, and the durably applied index survives restarts.
+// Also checks that log base <= durably applied <= applied <= committed <= last index, so the log is compacted
+// only up to what the store holds durably (§5.1).
 
 import { isRebuilt, type Observation, type RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';

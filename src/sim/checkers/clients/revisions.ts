@@ -1,8 +1,9 @@
 // Checks responses against revisions: revisions have no gaps and respect real time, each response matches the
 // state at its revision, and conditions were evaluated on the state just before the write.
 //
-// A simulation knows the state at every revision. A history file reveals only part of it: a write with an
-// unknown revision may lie between two known versions, and the store gets the benefit of the doubt.
+// A simulation knows the state at every revision. A history file reveals only part of it, because a write
+// with an unknown revision may lie between two known versions. A response is accepted if any such write could
+// explain it.
 
 import {
   describeOperation,
