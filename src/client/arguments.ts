@@ -323,7 +323,7 @@ export function rangeOf(selection: RangeSelection): { start: ByteString; end: By
   const { prefix, start, end } = selection;
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined) {
-      throw invalid('prefix excludes start and end; give either prefix, or start and end');
+      throw invalid('prefix cannot be combined with start or end; give either prefix, or start and end');
     }
     const bytes = boundOf(prefix, 'prefix');
     return { start: bytes, end: prefixEnd(bytes) };

@@ -153,7 +153,7 @@ export class Link {
     }
     this.silentChecks++;
     if (this.silentChecks >= silentChecksMax) {
-      this.drop('nothing was received for too long');
+      this.drop('the connection timed out: no data was received');
     } else if (this.webSocket.readyState === this.webSocket.OPEN) {
       this.webSocket.ping();
     }

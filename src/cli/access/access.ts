@@ -26,7 +26,7 @@ export function addAccessCommands(program: Command): void {
     );
   addClientFlags(access.command('check'))
     .description(
-      'list recent callers of all members that have no user; exits with 1 if there are any, or no root user',
+      'list recent clients that would be denied because they match no user; exits with 1 if there are any, or if no root user exists',
     )
     .addOption(timeOption('--since <time>', 'how far to look back').default(hourMs, '1h'))
     .action(runCheck);

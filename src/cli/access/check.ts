@@ -42,7 +42,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
   if (callers.length > 0)
     throw new Finding(
       'failure',
-      'access control refuses callers without a user; create their users or give them tokens',
+      'clients that match no user are denied while access control is on; create users for them or give them tokens',
     );
   if (rootUsers.length === 0)
     throw new Finding(

@@ -22,7 +22,7 @@ export function addExplainCommands(access: Command): void {
     .description('print your user and roles, and whether access control is on')
     .action(printIdentity);
   addRangeFlags(addClientFlags(access.command('explain')))
-    .description('print whether a user has a right, and the deciding grants; exits with 7 if it does not')
+    .description('print whether a user has a right, and which grants allow it; exits with 7 if it does not')
     .addArgument(
       new Argument('<right>', 'read, write, backup or operate').choices([
         'read',
@@ -32,7 +32,7 @@ export function addExplainCommands(access: Command): void {
       ]),
     )
     .argument('[key]', keyHelp, parseKey)
-    .option('--user <name>', 'the user in question (default: you)')
+    .option('--user <name>', 'the user to check (default: you)')
     .action(explain);
 }
 

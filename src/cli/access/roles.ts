@@ -34,7 +34,7 @@ export function addRoleCommands(access: Command): void {
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
     .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
     .option('--read-write <prefix>', 'allow both; repeatable', prefixes)
-    .addOption(new Option('--all-keys <right>', 'a right on all keys').choices(Object.keys(rights)))
+    .addOption(new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)))
     .option(
       '--verb <verb>',
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
@@ -47,7 +47,7 @@ export function addRoleCommands(access: Command): void {
       );
     });
   changeCommand(role, 'remove')
-    .description('remove a role, and take it from its users')
+    .description('remove a role, and revoke it from all users that have it')
     .argument('<name>', 'the name of the role')
     .action((name: string, flags: ChangeFlags) =>
       change(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),

@@ -16,7 +16,7 @@ export function withAccess<T>(flags: ClientFlags, action: (access: Access) => Pr
 
 /** Adds a subcommand that changes users, roles or the switch. */
 export function changeCommand(group: Command, name: string): Command {
-  const help = 'only if the access table has this version';
+  const help = 'apply only if users and roles are unchanged since this version, as printed by access export';
   return addClientFlags(group.command(name)).option('--if-version <version>', help, integerParser(0));
 }
 

@@ -175,7 +175,7 @@ export function addRangeFlags(command: Command): Command {
   const bound = (flags: string, description: string): Option =>
     new Option(flags, description).argParser(parseKey);
   return command
-    .addOption(bound('--prefix <key>', 'select the keys with this prefix'))
+    .addOption(bound('--prefix <key>', 'only the keys that start with this prefix'))
     .addOption(bound('--start <key>', 'start of the range (inclusive)'))
     .addOption(bound('--end <key>', 'end of the range (exclusive)'));
 }

@@ -33,7 +33,7 @@ export function addLogCommands(program: Command): void {
     .description('list followers: name, kind, state, position, lag, and the ID and error of a blocking event')
     .action(printFollowers);
   command('skip')
-    .description('pass over the event that blocks a follower')
+    .description('skip the event that a follower keeps failing on')
     .argument('<follower>', nameHelp)
     .argument('<id>', 'the ID of the event, as printed by followers')
     .action(async (prefix: string, follower: string, id: string, flags: ClientFlags) => {
@@ -42,7 +42,7 @@ export function addLogCommands(program: Command): void {
     });
   command('forget')
     .description(
-      'stop a follower for good, so that it no longer delays trimming; its name cannot be used again',
+      'remove a follower permanently, so that old events can be deleted without waiting for it; its name cannot be used again',
     )
     .argument('<follower>', nameHelp)
     .action(async (prefix: string, follower: string, flags: ClientFlags) => {

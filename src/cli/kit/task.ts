@@ -12,7 +12,7 @@ const unfinished: readonly TaskState[] = ['running', 'ready', 'waiting', 'delaye
 
 const actions = {
   retry: {
-    help: 'run a dead letter again, or a stuck saga now',
+    help: 'retry a task that has used all its attempts (a dead letter), or resume a stuck saga immediately',
     rule: 'only a dead or stuck task can be retried',
   },
   cancel: {
@@ -20,7 +20,7 @@ const actions = {
     rule: 'a task that has ended or is confirming cannot be cancelled',
   },
   discard: {
-    help: 'give up on a dead letter or a stuck saga, and release its ordering key',
+    help: 'discard a dead letter or a stuck saga, so that later tasks with the same ordering key can run',
     rule: 'only a dead or stuck task can be discarded',
   },
 } as const;

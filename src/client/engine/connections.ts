@@ -417,7 +417,7 @@ export class Connections {
 
   /** Lets a load balancer choose another node. Without waiting requests, that would only interrupt streams. */
   private rebalance(): void {
-    const reason = `the node has reached no leader for ${rebalanceMs} ms, and a load balancer may choose another`;
+    const reason = `the node has had no contact with a leader for ${rebalanceMs} ms; reconnecting, so that a load balancer can choose another node`;
     if (this.events.pendingCount > 0) this.strandedConnection?.reconnect(reason);
     else this.updateLeader();
   }

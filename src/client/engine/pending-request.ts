@@ -350,7 +350,7 @@ class RequestRecord implements RequestBase {
     this.expect('sent', what);
     assert(
       this.hasLeft && !this.isRejected,
-      'a request that is not in flight cannot be lost or receive a response',
+      'a response or a lost connection was reported for a request that is not in flight',
     );
   }
 

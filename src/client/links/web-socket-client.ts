@@ -225,6 +225,6 @@ function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
   if (isHandshake) return `not a kvorum node: it did not complete a WebSocket handshake (${description})`;
   if (description !== 'socket hang up') return description;
   // A TLS server silently closes a plaintext connection.
-  const other = isSecure ? 'one' : 'one that speaks TLS (wss://), or one';
+  const other = isSecure ? 'one' : 'a node that requires TLS (wss://), or a node';
   return `closed the connection before the handshake: not a kvorum node, or ${other} that is stopping`;
 }

@@ -37,7 +37,7 @@ export const callParameters = {
 };
 
 export const spanParameters = {
-  prefix: z.string().optional().describe('The keys that start with this. Excludes start and end.'),
+  prefix: z.string().optional().describe('Selects the keys with this prefix. Cannot be combined with start or end.'),
   start: z.string().optional().describe('The first key, inclusive.'),
   end: z.string().optional().describe('The end of the range, exclusive.'),
 };
@@ -54,7 +54,7 @@ export const readParameters = {
     .describe('Default linearizable. A serializable read needs no quorum and may be stale.'),
   maxStalenessMs: integer(0, 2 ** 31 - 1)
     .optional()
-    .describe('Accepts a state that is at most this old. Excludes consistency.'),
+    .describe('Accepts a state that is at most this old. Cannot be combined with consistency.'),
   ...callParameters,
 };
 
@@ -74,7 +74,7 @@ export function spanOf(
   );
   if (given.key === undefined) return check.rangeOf({ prefix, start, end });
   if ((prefix ?? start ?? end) === undefined) return { start: given.key, end: nextKey(given.key) };
-  throw invalid('key excludes prefix, start and end; give either a key or a range');
+  throw invalid('key cannot be combined with prefix, start or end; give either a key or a range');
 }
 
 interface Parameter {

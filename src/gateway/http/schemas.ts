@@ -58,11 +58,11 @@ export const problemSchema = named(
     type: z.string(),
     title: z.string(),
     status: z.int(),
-    detail: z.string().describe('For people. Programs branch on code and outcome.'),
+    detail: z.string().describe('A message for people. Programs should use code and outcome instead.'),
     code: z.string(),
     outcome: z
       .enum(['none', 'unknown', 'applied'])
-      .describe('The effect of this request, not of earlier ones.'),
+      .describe('Whether this request took effect. It says nothing about earlier attempts.'),
     retryable: z.boolean().describe('Whether the same request may succeed later and is safe to send.'),
   }),
 );

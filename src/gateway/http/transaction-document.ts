@@ -75,7 +75,7 @@ export function listOf(id: string, item: () => z.ZodType): z.ZodType {
 }
 
 const spanFields = bytesFields({
-  prefix: 'The keys that start with this.',
+  prefix: 'The keys with this prefix.',
   start: 'The first key, inclusive.',
   end: 'The end of the range, exclusive.',
 });

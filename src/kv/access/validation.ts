@@ -48,7 +48,7 @@ export function checkAccessChange(change: AccessChange): void {
     case 'removeRole':
       return checkStoredRoleName(change.name);
     case 'createToken':
-      if (change.token.isLogin) invalid('only a login can make a login token');
+      if (change.token.isLogin) invalid('a login token can only be created by logging in');
       return checkToken(change.token);
     case 'revokeToken':
     case 'logout':

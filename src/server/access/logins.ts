@@ -129,7 +129,7 @@ export class Logins {
       const isAbandoned = caller.isGone || caller.isCancelled(frame.requestId) || clock.nowMs() >= deadlineMs;
       // The back-off is checked again, or guesses that were queued together would all be tried.
       const error = isAbandoned
-        ? new KvorumError('OVERLOADED', 'the login did not get its turn in time; retry later')
+        ? new KvorumError('OVERLOADED', 'the login timed out while waiting behind other logins; retry later')
         : this.backOff.errorFor(address, frame.user);
       if (error !== undefined) {
         fail(login, error);

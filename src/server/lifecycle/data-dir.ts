@@ -121,7 +121,7 @@ function markedCorruption(
 ): Corruption | undefined {
   if (marker?.what !== 'history') return marker;
   if (walExists(disk, current.log)) throw divergedError(marker);
-  const message = `its log had diverged from the other members and was removed`;
+  const message = `the log of this node was removed by an operator because it had diverged from the other members`;
   return { what: 'store', name: current.store, message };
 }
 

@@ -220,7 +220,7 @@ class Recovery {
     const lastSequence = this.lastBatch?.batch.commit.sequence ?? 0;
     const { laterCommit, end } = readTail(segment, from, lastSequence + 1);
     if (laterCommit !== undefined) {
-      const problem = `a later batch at ${laterCommit} of ${segment.path} proves that this batch was synced, so it is not a torn write`;
+      const problem = `this batch is invalid, and it cannot be an interrupted last write, because a later batch follows at offset ${laterCommit} of ${segment.path}`;
       throw corruptLog(this.active?.path ?? segment.path, this.offset, problem);
     }
     if (end > from) this.garbage.push({ segment, from, to: end });

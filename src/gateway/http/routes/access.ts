@@ -22,7 +22,7 @@ const grant = named(
     .strictObject({
       ...bytesFields({
         key: 'One key.',
-        prefix: 'All keys that start with this.',
+        prefix: 'All keys with this prefix.',
         start: 'The first key of a range.',
         end: 'The exclusive end of a range.',
       }),

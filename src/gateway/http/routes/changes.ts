@@ -41,11 +41,11 @@ export const changesRoute = route({
     waitMs: integer(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
     limit: integer(1, limitMax)
       .optional()
-      .describe('The most events, unless one revision has more. Default 1,000.'),
+      .describe('The maximum number of events. A single revision is returned whole even if it has more. Default 1,000.'),
     ...callParameters,
   },
   responses: {
-    200: { description: 'The changes, which are none if the wait ended first.', schema: changesPage },
+    200: { description: 'The changes. The list is empty if the wait timed out.', schema: changesPage },
     410: { description: 'The changes were compacted. Read the range again and continue at its revision.' },
   },
   async handle(context) {

@@ -18,7 +18,7 @@ const getParameters = { key: parameter.key, ...parameter.readParameters };
 const putParameters = {
   key: parameter.key,
   lease: parameter.leaseId.optional().describe('Deletes the key when this lease ends.'),
-  ttlMs: parameter.ttlMs.optional().describe('Deletes the key after at least this time. Excludes lease.'),
+  ttlMs: parameter.ttlMs.optional().describe('Deletes the key after at least this time. Cannot be combined with lease.'),
   ...parameter.callParameters,
 };
 
@@ -79,7 +79,7 @@ function routesAt(path: string, suffix: string, description: string): Route[] {
 }
 
 export const keyRoutes: readonly Route[] = [
-  ...routesAt('/v1/kv', '', 'This form carries every key. Use it in programs.'),
+  ...routesAt('/v1/kv', '', 'The query parameter can hold any key, unlike the path. Prefer it in programs.'),
   ...routesAt('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
 ];
 

@@ -14,7 +14,7 @@ import { count, named } from '../schemas.js';
 const bytesMax = 8_192;
 
 const credentials = named('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
-const tokenId = z.string().describe('Identifies the token. It is no secret.');
+const tokenId = z.string().describe('Identifies the token. It is not secret.');
 const login = named(
   'Login',
   z.object({

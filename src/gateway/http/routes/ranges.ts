@@ -29,10 +29,10 @@ const rangeRoute = route({
   description: 'All pages show one revision. A page with large values has fewer entries than limit.',
   parameters: {
     ...spanParameters,
-    limit: integer(1, 1_000).optional().describe('The most entries in the page. Default 100.'),
+    limit: integer(1, 1_000).optional().describe('The maximum number of entries in the page. Default 100.'),
     reverse: flag('Returns the keys in descending order.'),
-    keysOnly: flag('Leaves out the values.'),
-    cursor: z.string().optional().describe('The next of the previous page. Repeat the other parameters.'),
+    keysOnly: flag('Omits the values.'),
+    cursor: z.string().optional().describe('The field `next` of the previous page. Pass the same other parameters as before.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The page.', schema: rangePage }, 410: compacted },
@@ -105,7 +105,7 @@ const historyRoute = route({
   summary: 'List the changes of a key, newest first',
   parameters: {
     key,
-    limit: integer(1, 10_000).optional().describe('The most changes in the response. Default 100.'),
+    limit: integer(1, 10_000).optional().describe('The maximum number of changes in the response. Default 100.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The changes.', schema: history }, 410: compacted },
