@@ -1,4 +1,4 @@
-// Formats numbers and durations for the report, the CLI summary and messages. Pure.
+// Formats numbers and durations for the report, the CLI summary and messages. No side effects.
 
 /** `12,345`. */
 export function formatNumber(value: number): string {

@@ -1,5 +1,5 @@
 // Checks the leases of a run by reading their keys. The keys must exist while the holder may rely on the
-// lease, be deleted atomically, and not outlive it. Pure.
+// lease, be deleted atomically, and not outlive it. No side effects.
 
 import type { HistoryOutcome } from '../sim/history/file.js';
 import { formatCount } from './format.js';

@@ -264,7 +264,8 @@ function mirrored({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
   if (different.length > 0) {
     return [violatedBy(name, [`the mirror differs in ${different.slice(0, 5).join(', ')}`])];
   }
-  const recopyNote = timesAnew === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(timesAnew, 'time')}`;
+  const recopyNote =
+    timesAnew === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(timesAnew, 'time')}`;
   const description = `the mirror has the same ${formatCount(keys, 'key')}${recopyNote}`;
   return [{ name, result: 'holds', words: description, proof: [] }];
 }
@@ -300,7 +301,10 @@ function watches({ watched, operations }: ChaosEvidence): CheckOutcome {
   if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
   const delay = (share: number): string =>
     formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
-  const resyncNote = gone === 0 ? '' : `, except for compacted history, where ${formatCount(gone, 'resync')} delivered the current state instead`;
+  const resyncNote =
+    gone === 0
+      ? ''
+      : `, except for compacted history, where ${formatCount(gone, 'resync')} delivered the current state instead`;
   const description = `${formatCount(watchers, 'watcher')} received ${formatCount(changes, 'change')}, each once and in order, and missed none of ${formatCount(expected, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
   return { name, result: 'holds', words: description, proof: [] };
 }

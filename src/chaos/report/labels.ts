@@ -1,5 +1,5 @@
 // Shortens node names for chart axes, where a phone screen fits only a few characters. It drops the prefix
-// and suffix that all names share. Pure.
+// and suffix that all names share. No side effects.
 
 /** The number of characters that fit beside a chart 360 pixels wide. */
 const lettersMax = 6;

@@ -34,7 +34,9 @@ export function addRoleCommands(access: Command): void {
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
     .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
     .option('--read-write <prefix>', 'allow both; repeatable', prefixes)
-    .addOption(new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)))
+    .addOption(
+      new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)),
+    )
     .option(
       '--verb <verb>',
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',

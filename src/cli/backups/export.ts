@@ -48,7 +48,8 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
   }
   const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
   if (json) return printMessage(jsonOf(facts));
-  const others = left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
+  const others =
+    left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 

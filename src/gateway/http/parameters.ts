@@ -37,7 +37,10 @@ export const callParameters = {
 };
 
 export const spanParameters = {
-  prefix: z.string().optional().describe('Selects the keys with this prefix. Cannot be combined with start or end.'),
+  prefix: z
+    .string()
+    .optional()
+    .describe('Selects the keys with this prefix. Cannot be combined with start or end.'),
   start: z.string().optional().describe('The first key, inclusive.'),
   end: z.string().optional().describe('The end of the range, exclusive.'),
 };

@@ -1,4 +1,4 @@
-// Decides when a member with a corrupt log or store may rejoin, and at which term. Pure.
+// Decides when a member with a corrupt log or store may rejoin, and at which term. No side effects.
 //
 // Such a member has forgotten its votes and the entries it acknowledged (for the entries, see
 // server/replica/repair-gate.ts). If one of its votes elected a leader, a majority has that term on disk, and

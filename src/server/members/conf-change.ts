@@ -1,5 +1,5 @@
 // Computes the membership that results from a change, or throws if the change is invalid or would leave no
-// reachable majority. Pure. Every change of voters goes through a joint configuration
+// reachable majority. No side effects. Every change of voters goes through a joint configuration
 // (wire/commands/members.ts), which the leader leaves automatically.
 
 import { assertNever } from '../../base/assert.js';

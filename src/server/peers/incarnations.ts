@@ -5,7 +5,7 @@
 // A proof responds to a nonce that this node generated for the link, so its sender was alive after that
 // moment. If the nonce predates another process's proof, the sender may be the older of the two. A superseded
 // process is never accepted on an inbound link again: if it authenticates later, two live processes share one
-// identity. Pure.
+// identity. No side effects.
 
 import type { NodeId } from '../../base/env.js';
 

@@ -1,5 +1,5 @@
 // Builds the `DIVERGED` errors of a node whose data contradicts the majority. Each tells the operator what
-// was found and what to do. Pure.
+// was found and what to do. No side effects.
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

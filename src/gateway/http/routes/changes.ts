@@ -41,7 +41,9 @@ export const changesRoute = route({
     waitMs: integer(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
     limit: integer(1, limitMax)
       .optional()
-      .describe('The maximum number of events. A single revision is returned whole even if it has more. Default 1,000.'),
+      .describe(
+        'The maximum number of events. A single revision is returned whole even if it has more. Default 1,000.',
+      ),
     ...callParameters,
   },
   responses: {

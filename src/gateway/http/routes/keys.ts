@@ -18,7 +18,9 @@ const getParameters = { key: parameter.key, ...parameter.readParameters };
 const putParameters = {
   key: parameter.key,
   lease: parameter.leaseId.optional().describe('Deletes the key when this lease ends.'),
-  ttlMs: parameter.ttlMs.optional().describe('Deletes the key after at least this time. Cannot be combined with lease.'),
+  ttlMs: parameter.ttlMs
+    .optional()
+    .describe('Deletes the key after at least this time. Cannot be combined with lease.'),
   ...parameter.callParameters,
 };
 

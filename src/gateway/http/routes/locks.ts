@@ -53,7 +53,8 @@ export const lockRoutes: readonly Route[] = [
         schema: named('Lock', z.object({ key: z.string(), token: count })),
       },
       202: {
-        description: 'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
+        description:
+          'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
         schema: named('QueuedLock', z.object({ key: z.string() })),
       },
       404: { description: 'The lease does not exist.' },

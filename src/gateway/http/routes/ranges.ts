@@ -32,7 +32,10 @@ const rangeRoute = route({
     limit: integer(1, 1_000).optional().describe('The maximum number of entries in the page. Default 100.'),
     reverse: flag('Returns the keys in descending order.'),
     keysOnly: flag('Omits the values.'),
-    cursor: z.string().optional().describe('The field `next` of the previous page. Pass the same other parameters as before.'),
+    cursor: z
+      .string()
+      .optional()
+      .describe('The field `next` of the previous page. Pass the same other parameters as before.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The page.', schema: rangePage }, 410: compacted },
@@ -105,7 +108,9 @@ const historyRoute = route({
   summary: 'List the changes of a key, newest first',
   parameters: {
     key,
-    limit: integer(1, 10_000).optional().describe('The maximum number of changes in the response. Default 100.'),
+    limit: integer(1, 10_000)
+      .optional()
+      .describe('The maximum number of changes in the response. Default 100.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The changes.', schema: history }, 410: compacted },

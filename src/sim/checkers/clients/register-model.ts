@@ -2,7 +2,8 @@
 // writes one, or both; values are mapped to numbers.
 //
 // Operations with an unknown outcome are pruned before the search, which makes hundreds of them cheap:
-// unobserved ones are dropped, observed ones become definite, and only ambiguous ones stay optional. Pure.
+// unobserved ones are dropped, observed ones become definite, and only ambiguous ones stay optional.
+// No side effects.
 
 import type { HistoryOperation } from '../../history/file.js';
 

@@ -1,5 +1,5 @@
 // Builds the forged frames of a simulated attacker that can reach a node, but cannot eavesdrop and lacks the
-// cluster secret. It can produce every peer frame, but no valid proof. Pure.
+// cluster secret. It can produce every peer frame, but no valid proof. No side effects.
 
 import { assertNever } from '../../../base/assert.js';
 import { formatLevels } from '../../../kv/format-level.js';
