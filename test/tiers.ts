@@ -6,6 +6,8 @@ import { sep } from 'node:path';
 
 /** Files outside test/e2e that take more than a second or two, or that need the build. */
 export const slowFiles: readonly string[] = [
+  'test/access/degraded.test.ts',
+  'test/access/faults.test.ts',
   'test/access/http.test.ts',
   'test/bench/compare.test.ts',
   'test/certificates/certificates.test.ts',

@@ -1,10 +1,14 @@
 // The audit log: what each level records, the form of a record, and what happens when its output stalls.
 
 import { expect, test } from 'vitest';
+import type { ClientCommand } from '../../src/kv/commands.js';
 import type { AccessDecision } from '../../src/server/access/authorizer.js';
+import { AccessGate, type AccessGateOptions } from '../../src/server/access/gate.js';
 import { AuditLog } from '../../src/server/observability/audit-log.js';
 import type { AuditLevel } from '../../src/server/observability/audit-records.js';
 import { systemTimers } from '../../src/server/platform.js';
+import { FakeCaller } from '../server/websocket-world.js';
+import { AccessBench, userWith } from './bench.js';
 
 /** The output takes one write, and the next only after `drain`. */
 function auditLog(level: AuditLevel) {
@@ -52,6 +56,20 @@ test.each([
   log.observe(decision('keepLeases', 'applied'));
   log.observe(decision('get', 'allowed'));
   expect(drain().map(({ operation }) => operation)).toEqual(operations);
+});
+
+test("the refusal to use another user's lease is recorded at every level", () => {
+  const { log, drain } = auditLog('denied');
+  const bench = new AccessBench();
+  bench.change(userWith('ada'), { kind: 'enable' });
+  bench.as('admin', { kind: 'grantLease', leaseId: 1, ttlMs: 10_000 });
+  const options = { table: bench.machine.access, clock: { nowMs: () => 0 }, observe: log.observe };
+  const gate = new AccessGate(options as unknown as AccessGateOptions);
+  for (const user of ['ada', 'admin']) {
+    const command = bench.commandOf(user, { kind: 'revokeLease', leaseId: 1 }) as ClientCommand;
+    gate.writeApplied(new FakeCaller(), command, bench.one(command));
+  }
+  expect(drain()).toMatchObject([{ operation: 'revokeLease', code: 'DENIED' }]);
 });
 
 test('a record names keys as data on one line, and takes nothing else from the result', () => {

@@ -1,6 +1,6 @@
 // The table of operations and the rights that they need. Each call touches only keys under `t/`.
 
-import type { AccessVerb, Kvorum, Step } from '../../src/client/index.js';
+import type { AccessRoleDefinition, AccessVerb, Kvorum, Step } from '../../src/client/index.js';
 import { formatLevels } from '../../src/kv/format-level.js';
 
 export type Need = 'read' | 'write' | AccessVerb | 'root';
@@ -10,6 +10,26 @@ export interface Row {
   /** Besides being a user. */
   readonly needs: readonly Need[];
   readonly call: (kv: Kvorum) => PromiseLike<unknown>;
+}
+
+/** Each user lacks exactly one thing. All may read and write the neighbors of `t/`. */
+export const tableUsers: Readonly<Record<string, readonly Need[]>> = {
+  noRead: ['write', 'backup', 'operate'],
+  noWrite: ['read', 'backup', 'operate'],
+  noBackup: ['read', 'write', 'operate'],
+  noOperate: ['read', 'write', 'backup'],
+};
+
+export function roleOf(has: readonly Need[]): Omit<AccessRoleDefinition, 'name'> {
+  const both = { read: true, write: true };
+  return {
+    grants: [
+      { prefix: 't/', read: has.includes('read'), write: has.includes('write') },
+      { start: 'l', end: 't/', ...both },
+      { start: 't0', ...both },
+    ],
+    verbs: has.filter((need) => need === 'backup' || need === 'operate'),
+  };
 }
 
 const key = 't/key';

@@ -1,32 +1,12 @@
-// Runs the table of operations and rights over the native protocol, on a healthy cluster and in every degraded
-// state. A call must be denied exactly if its user lacks one of the rights in its row.
+// Runs the table of operations and rights over the native protocol, with exact error codes. A call must be denied
+// exactly if its user lacks one of the rights in its row. degraded.test.ts runs every protocol in every state.
 
 import { expect, test } from 'vitest';
-import type { AccessRoleDefinition, KvorumClient } from '../../src/client/index.js';
+import type { KvorumClient } from '../../src/client/index.js';
 import { rightsOf } from '../../src/server/access/rights.js';
 import { followerOf } from '../gateway/backends.js';
-import { rightsTable, type Need } from './rights-table.js';
+import { rightsTable, roleOf, tableUsers, type Need } from './rights-table.js';
 import { accessWorld, codeOf, type World } from './world.js';
-
-/** Each user lacks exactly one thing. All may read and write the neighbors of `t/`. */
-const users: Readonly<Record<string, readonly Need[]>> = {
-  noRead: ['write', 'backup', 'operate'],
-  noWrite: ['read', 'backup', 'operate'],
-  noBackup: ['read', 'write', 'operate'],
-  noOperate: ['read', 'write', 'backup'],
-};
-
-function roleOf(has: readonly Need[]): Omit<AccessRoleDefinition, 'name'> {
-  const both = { read: true, write: true };
-  return {
-    grants: [
-      { prefix: 't/', read: has.includes('read'), write: has.includes('write') },
-      { start: 'l', end: 't/', ...both },
-      { start: 't0', ...both },
-    ],
-    verbs: has.filter((need) => need === 'backup' || need === 'operate'),
-  };
-}
 
 interface Caller {
   readonly name: string;
@@ -37,7 +17,7 @@ interface Caller {
 
 async function callersOf({ cluster, admin, user }: World): Promise<Caller[]> {
   const callers: Caller[] = [{ name: 'guest', kv: cluster.client({ name: 'guest' }), has: undefined }];
-  for (const [name, has] of Object.entries(users))
+  for (const [name, has] of Object.entries(tableUsers))
     callers.push({ name, has, kv: (await user(name, roleOf(has))).kv });
   await admin.put('t/key', '1');
   return [...callers, { name: 'admin', kv: admin, has: ['read', 'write', 'backup', 'operate', 'root'] }];

@@ -2,8 +2,10 @@
 
 import { describe, expect, test } from 'vitest';
 import { backupVersionOf } from '../../src/backup/header.js';
+import { tokenUriOf } from '../../src/certificates/identity.js';
 import { accessLimits, type AccessChange } from '../../src/kv/access/model.js';
-import type { ClientOperation } from '../../src/kv/commands.js';
+import { checkAccessName } from '../../src/kv/access/validation.js';
+import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
@@ -129,6 +131,39 @@ describe('with access control on', () => {
     expect(bench.as('ada', grant(2), 's5')).toBe('OK');
   });
 
+  test("a shared lease counts only against its grantor's share, also after a restart", () => {
+    const bench = benchWithAda();
+    const shared = (leaseId: number) =>
+      ({ kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true }) as const;
+    bench.change({ kind: 'putUser', name: 'ada', roles: [], limits: { leases: 2 } }, enable);
+    for (const leaseId of [1, 2, 3]) bench.as('admin', shared(leaseId));
+    expect([bench.as('ada', shared(4)), bench.as('ada', grant(5))]).toEqual(['OK', 'OK']);
+    bench.write();
+    bench.restart();
+    expect([bench.as('ada', shared(6)), bench.as('ada', grant(6))]).toEqual(['LEASE_LIMIT', 'LEASE_LIMIT']);
+    expect([bench.as('admin', revoke(4)), bench.as('ada', shared(6))]).toEqual(['OK', 'OK']);
+  });
+
+  test("a token's user keeps its session and lease when TLS is turned on, and no other user gets them", () => {
+    const bench = benchWithAda();
+    bench.change(userWith('bob', 'r'), enable);
+    const by = (principal: string, operation: ClientOperation, session = 'ada') =>
+      bench.one({ ...bench.commandOf('ada', operation, session), principal } as Command);
+    expect(by(tokenUriOf(undefined, 'ada'), grant(1)).code).toBe('OK');
+    const keep: ClientOperation = { kind: 'keepLeases', leaseIds: [1] };
+    const [ada, bob] = [tokenUriOf('prod', 'ada'), tokenUriOf('prod', 'bob')];
+    expect([by(bob, keep, 'bob').count, by(bob, revoke(1), 'bob').code, by(bob, put('a', '')).code]).toEqual([
+      0,
+      'DENIED',
+      'DENIED',
+    ]);
+    expect([by(ada, keep).count, by(ada, attach('a', 1)).code, by(ada, revoke(1)).code]).toEqual([
+      1,
+      'OK',
+      'OK',
+    ]);
+  });
+
   test('the default share is a quarter of the sessions', () => {
     const bench = benchWithAda();
     bench.change(enable);
@@ -226,6 +261,13 @@ describe('the table', () => {
     bench.change({ kind: 'removeUser', name: 'admin' });
     expect(versionOf(bench)).toBe(1);
   });
+});
+
+test('a token that is given as a name is not repeated in the error', () => {
+  const token = `kvt_${'0'.repeat(16)}_${'a'.repeat(64)}`;
+  expect(() => checkAccessName(token, 'user')).toThrow(
+    /^the user name is an access token; give a name instead$/,
+  );
 });
 
 test('access commands survive encoding, and every truncation is rejected', () => {

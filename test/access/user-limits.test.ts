@@ -3,8 +3,10 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connectError } from '../../src/client/call-errors.js';
 import type { AccessUserLimits, KvorumError } from '../../src/client/index.js';
+import { ConnectionSlots } from '../../src/gateway/etcd/auth/connection-slots.js';
 import { changesAfter } from '../../src/gateway/http/watch-queue.js';
 import { backendOf } from '../gateway/backends.js';
+import { EtcdNode, statusOf } from '../gateway/etcd/harness.js';
 import { HttpCaller } from '../gateway/http/caller.js';
 import { accessWorld, codeOf, readWrite } from './world.js';
 
@@ -81,6 +83,22 @@ test('a stream over the limit is refused until another one closes', async () => 
   expect((await watch()).result).toMatchObject(overloaded('streams (1)'));
   first.handle.close();
   expect((await watch()).result).toBe('begun');
+});
+
+test('an etcd connection counts once for its user until it closes, and a JSON call while it runs', async () => {
+  const { cluster, kv, token } = await limitedWorld({ connections: 1 });
+  await kv.close();
+  await cluster.advance(100);
+  const node = new EtcdNode(cluster, 'n1');
+  const range = (connection?: ConnectionSlots) =>
+    statusOf(node.call('KV.Range', { key: 'a/1' }, { token, connection }));
+  const [first, second] = [new ConnectionSlots(), new ConnectionSlots()];
+  const refused = '8 etcdserver: too many requests';
+  expect([await range(), await range(first), await range(first)]).toEqual(['OK', 'OK', 'OK']);
+  expect([await range(second), await range()]).toEqual([refused, refused]);
+  await node.open('Lease.LeaseKeepAlive', { token, connection: second }).send({ ID: 1n }).take(1);
+  first.close();
+  expect(await range(second)).toBe('OK');
 });
 
 test('an HTTP request at a limit gets 429 at once, unless it is a keep-alive', async () => {

@@ -1,8 +1,11 @@
 // A test cluster with access control on, and helpers for its tests.
 
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { KvorumError, type AccessRoleDefinition, type KvorumClient } from '../../src/client/index.js';
+import type { ServerNode } from '../../src/server/node.js';
 import { testCluster } from '../../src/sim/index.js';
+import { followerOf } from '../gateway/backends.js';
+import { isolate } from '../gateway/http/caller.js';
 
 export type Cluster = Awaited<ReturnType<typeof testCluster>>;
 
@@ -33,6 +36,25 @@ export async function accessWorld({ nodes = 3, seed = 1, isEnabled = true } = {}
     return { kv: cluster.client({ name, token }), id, token };
   };
   return { cluster, admin, user };
+}
+
+export function nodeOf(cluster: Cluster, name: string): ServerNode {
+  return cluster.machines.find((machine) => machine.name === name)?.node ?? expect.fail(`${name} is down`);
+}
+
+/** Enables access control, and restarts a follower before it has flushed that. It stays isolated until `heal`. */
+export async function restartBeforeEnable({ cluster, admin }: World): Promise<string> {
+  const name = followerOf(cluster);
+  const table = () => nodeOf(cluster, name).stateMachine?.access;
+  await cluster.advance(15_000);
+  await admin.access.enable();
+  await cluster.waitFor(() => table()?.state.isEnabled);
+  cluster.kill(name);
+  isolate(cluster, name);
+  cluster.restart(name);
+  await cluster.advance(500);
+  expect([table()?.state.isEnabled, table()?.users.has('admin')]).toEqual([false, true]);
+  return name;
 }
 
 /** `OK`, or the code of the error. */

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 
 /** Each name is a file in this directory. */
 const benchmarks = new Map([
+  ['access', 'the cost of access control, and of many logins at once'],
   ['budget', 'CPU time of a put and a get, by process and thread'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],

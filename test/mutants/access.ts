@@ -44,6 +44,18 @@ const tests = {
     'a follower logs in, and the leader authorizes forwarded writes by user and token',
   ],
   backOff: ['access/gateway', 'failed logins delay only the same user at the same address'],
+  restart: [
+    'access/replay',
+    'a node that restarts with a store from before enable serves nothing until it has caught up',
+  ],
+  join: ['access/replay', 'a joining node serves nothing until it has replayed the log up to enable'],
+  repair: ['access/replay', 'a node serves no metrics while it waits to repair its store'],
+  counts: ['access/gateway', 'a write-only user counts no keys by reusing a sequence number'],
+  grantor: ['access/state', "a shared lease counts only against its grantor's share, also after a restart"],
+  tls: [
+    'access/state',
+    "a token's user keeps its session and lease when TLS is turned on, and no other user gets them",
+  ],
   repeat: [
     'server/requests',
     'a put without a condition that repeats the sequence of a conflict learns nothing of its key',
@@ -276,6 +288,48 @@ const rows: readonly Row[] = [
     gate,
     'this.options.isLaggingLeader()',
     'false',
+  ],
+  [
+    'a restarted node forgets that access control was on',
+    'restart',
+    gate,
+    'marker.update(this.isEnabled)',
+    'marker.update(false)',
+  ],
+  [
+    'a joining node does not learn that access control is on',
+    'join',
+    'server/cluster/cluster-record.ts',
+    'if (isAccessEnabled === true)',
+    'if (false)',
+  ],
+  [
+    'a node without a table serves metrics',
+    'repair',
+    'server/access/service.ts',
+    'this.marker.isSet ? true : undefined',
+    'undefined',
+  ],
+  [
+    'a repeated sequence number counts keys',
+    'counts',
+    'server/api/requests.ts',
+    'authorization?.isRoot === false',
+    'false',
+  ],
+  [
+    'a shared lease counts against no grantor',
+    'grantor',
+    'kv/operations/leases/grant-lease.ts',
+    'sharedOwnerOf(grantor)',
+    'sharedOwnerOf(undefined)',
+  ],
+  [
+    "a token without TLS owns every user's leases",
+    'tls',
+    'kv/tables/owner.ts',
+    ' && userNameOf(owner) === userNameOf(principal)',
+    '',
   ],
 ];
 

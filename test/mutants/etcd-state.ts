@@ -171,8 +171,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'gateway/etcd/auth/caller.ts',
-        find: 'if (principal !== anonymous && !servedLocally.test(name)) return principal;',
-        replace: 'if (servedLocally.test(name)) return principal;',
+        find: 'if (principal === anonymous || servedLocally.test(name))',
+        replace: 'if (!servedLocally.test(name))',
       },
     ],
   },

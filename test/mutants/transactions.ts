@@ -24,7 +24,7 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: reading,
-        find: 'const before = count === 0 ? revision : revision - 1;',
+        find: 'const before = count === 0 || path === undefined ? revision : revision - 1;',
         replace: 'const before = revision + 0 * count;',
       },
     ],

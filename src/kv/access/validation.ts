@@ -25,6 +25,7 @@ export function isAccessName(name: string): boolean {
 /** Throws `INVALID_ARGUMENT`. */
 export function checkAccessName(name: string, what: 'user' | 'role'): void {
   if (isAccessName(name)) return;
+  if (/kvt_[0-9a-f]{16}_/.test(name)) invalid(`the ${what} name is an access token; give a name instead`);
   const shown = JSON.stringify(name.slice(0, 80));
   invalid(
     `the ${what} name ${shown} must be 1 to ${accessLimits.nameLengthMax} letters, digits, ".", "_" or "-", the first one a letter or a digit`,

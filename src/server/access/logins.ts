@@ -34,7 +34,7 @@ interface Proposed extends Login {
   readonly text: string;
 }
 
-/** Logins that wait for their turn, in all and from one remote address. */
+/** Limits on queued logins, in total and per remote address. */
 const waitingMax = 256;
 const addressWaitingMax = 64;
 
@@ -98,7 +98,7 @@ export class Logins {
     caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: text, expiresMs: token.expiresMs });
   }
 
-  /** A token that is added after all is never shown, and expires. */
+  /** A proposed token may still be added. It is never shown, and expires. */
   leadershipEnded(): void {
     const logins = [...this.waiting.splice(0), ...this.proposed.values()];
     this.proposed.clear();
@@ -176,7 +176,7 @@ export class Logins {
     authorizer.observe?.({
       principal: caller.principal,
       address,
-      // A name that is no user may be a password that was typed into the wrong field.
+      // A name that is not a user's may be a password that was typed into the wrong field.
       user: authorizer.table.users.has(frame.user) ? frame.user : undefined,
       rights: rightsOf(frame),
       outcome: 'denied',

@@ -10,7 +10,7 @@ import type { Principal } from '../api/caller.js';
 import type { Rights } from './rights.js';
 
 export interface Refusal {
-  /** `token`: the token is unknown, revoked or expired. `user`: the principal is no user. `right`: it lacks one. */
+  /** `token`: the token is unknown, revoked or expired. `user`: the principal is not a user. `right`: it lacks one. */
   readonly reason: 'token' | 'user' | 'right';
   readonly message: string;
 }
@@ -35,7 +35,7 @@ export function hasValidToken(
   return token !== undefined && token.user === userNameOf(name) && !isExpired(token, wallMs());
 }
 
-/** The refusal for a principal that is no user. */
+/** The refusal for a principal that is not a user. */
 export function unknownUser({ name }: Pick<Principal, 'name'>): Refusal {
   const user = userNameOf(name);
   const message =
