@@ -1,0 +1,599 @@
+# Run with: promtool test rules alerts.test.yml
+# Each alert has one case in which it fires, after its delay, and a similar one in which it does not.
+rule_files:
+  - alerts.yml
+evaluation_interval: 1m
+tests:
+  - name: KvorumMemberDown fires
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumMemberDown, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumMemberDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 cannot be scraped.
+              runbook: docs/operations/runbook.md#kvorummemberdown
+  - name: KvorumMemberDown stays quiet
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumMemberDown, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumMemberUnavailable fires
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 60+60x30
+    alert_rule_test:
+      - { alertname: KvorumMemberUnavailable, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumMemberUnavailable
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, peer: n3 }
+            exp_annotations:
+              summary: Member n3 does not respond to the leader.
+              runbook: docs/operations/runbook.md#kvorummemberunavailable
+  - name: KvorumMemberUnavailable stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0.1+0x30
+    alert_rule_test:
+      - { alertname: KvorumMemberUnavailable, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumNoFailureTolerance fires
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_failures_tolerated{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_cluster_voters{job="kvorum", instance="n1"}
+        values: 3+0x30
+      - series: kvorum_raft_is_leader{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoFailureTolerance, eval_time: 1m, exp_alerts: [] }
+      - alertname: KvorumNoFailureTolerance
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: One more failure stops the cluster kvorum.
+              runbook: docs/operations/runbook.md#kvorumnofailuretolerance
+  - name: KvorumNoFailureTolerance stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_failures_tolerated{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_cluster_voters{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_raft_is_leader{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoFailureTolerance, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumNoLeader fires
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoLeader, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumNoLeader
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: The cluster kvorum has no leader.
+              runbook: docs/operations/runbook.md#kvorumnoleader
+  - name: KvorumNoLeader stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_has_leader{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: up{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: up{job="kvorum", instance="n2"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoLeader, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumFrequentLeaderChanges fires
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_leader_changes_total{job="kvorum", instance="n1"}
+        values: 0+1x30
+    alert_rule_test:
+      - { alertname: KvorumFrequentLeaderChanges, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumFrequentLeaderChanges
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The leader of kvorum changes often.
+              runbook: docs/operations/runbook.md#kvorumfrequentleaderchanges
+  - name: KvorumFrequentLeaderChanges stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_leader_changes_total{job="kvorum", instance="n1"}
+        values: 1 2 3 4+0x27
+    alert_rule_test:
+      - { alertname: KvorumFrequentLeaderChanges, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumMembersDiverged fires
+    interval: 1m
+    input_series:
+      - series: kvorum_members_differ{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - alertname: KvorumMembersDiverged
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 has found members with different data.
+              runbook: docs/operations/runbook.md#kvorummembersdiverged
+  - name: KvorumMembersDiverged stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_members_differ{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_histories_differ_total{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumMembersDiverged, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumFollowerLagging fires
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_lag_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 60+0x30
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumFollowerLagging, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumFollowerLagging
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, peer: n3 }
+            exp_annotations:
+              summary: Member n3 is more than 30 s behind the leader.
+              runbook: docs/operations/runbook.md#kvorumfollowerlagging
+  - name: KvorumFollowerLagging stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_lag_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 60+0x30
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 60+0x30
+    alert_rule_test:
+      - { alertname: KvorumFollowerLagging, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumSlowDisk fires
+    interval: 1m
+    input_series:
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="0.1"}
+        values: 0+95x30
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="0.25"}
+        values: 0+100x30
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="+Inf"}
+        values: 0+100x30
+    alert_rule_test:
+      - { alertname: KvorumSlowDisk, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumSlowDisk
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: 'The disk of n1 is slow: p99 fsync latency is above 100 ms.'
+              runbook: docs/operations/runbook.md#kvorumslowdisk
+  - name: KvorumSlowDisk stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="0.1"}
+        values: 0+0x15 0+1x14
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="0.25"}
+        values: 0+0x15 1+1x14
+      - series: kvorum_log_sync_duration_seconds_bucket{job="kvorum", instance="n1", le="+Inf"}
+        values: 0+0x15 1+1x14
+    alert_rule_test:
+      - { alertname: KvorumSlowDisk, eval_time: 21m, exp_alerts: [] }
+
+  - name: KvorumDiskSpaceLow fires
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 2500000000+0x30
+      - series: kvorum_db_bytes{job="kvorum", instance="n1"}
+        values: 2000000000+0x30
+    alert_rule_test:
+      - { alertname: KvorumDiskSpaceLow, eval_time: 1m, exp_alerts: [] }
+      - alertname: KvorumDiskSpaceLow
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The disk of n1 is nearly full.
+              runbook: docs/operations/runbook.md#kvorumdiskspacelow
+  - name: KvorumDiskSpaceLow stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 3500000000+0x30
+      - series: kvorum_db_bytes{job="kvorum", instance="n1"}
+        values: 2000000000+0x30
+    alert_rule_test:
+      - { alertname: KvorumDiskSpaceLow, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumDiskFillingUp fires
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 9000000000-100000000x30
+    alert_rule_test:
+      - { alertname: KvorumDiskFillingUp, eval_time: 14m, exp_alerts: [] }
+      - alertname: KvorumDiskFillingUp
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The disk of n1 will be full within four hours.
+              runbook: docs/operations/runbook.md#kvorumdiskfillingup
+  - name: KvorumDiskFillingUp stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 9000000000-1000000x30
+    alert_rule_test:
+      - { alertname: KvorumDiskFillingUp, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumNoSpace fires
+    interval: 1m
+    input_series:
+      - series: kvorum_refuses_writes{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoSpace, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumNoSpace
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 has no space for writes.
+              runbook: docs/operations/runbook.md#kvorumnospace
+  - name: KvorumNoSpace stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_refuses_writes{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumNoSpace, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumQuotaWarning fires
+    interval: 1m
+    input_series:
+      - series: kvorum_store_quota_warning{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumQuotaWarning, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumQuotaWarning
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The store of kvorum is near its quota.
+              runbook: docs/operations/runbook.md#kvorumquotawarning
+  - name: KvorumQuotaWarning stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_store_quota_warning{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumQuotaWarning, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumQuotaReached fires
+    interval: 1m
+    input_series:
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumQuotaReached, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumQuotaReached
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: The store of kvorum is at its quota.
+              runbook: docs/operations/runbook.md#kvorumquotareached
+  - name: KvorumQuotaReached stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_store_quota_exceeded{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumQuotaReached, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumBackupFailing fires
+    interval: 1m
+    input_series:
+      - series: kvorum_backup_failing{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumBackupFailing, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumBackupFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The last scheduled backup of n1 failed.
+              runbook: docs/operations/runbook.md#kvorumbackupfailing
+  - name: KvorumBackupFailing stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_backup_failing{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumBackupFailing, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumBackupTooOld fires
+    interval: 1m
+    input_series:
+      - series: kvorum_backup_age_seconds{job="kvorum", instance="n1"}
+        values: 7300+0x30
+      - series: kvorum_backup_interval_seconds{job="kvorum", instance="n1"}
+        values: 3600+0x30
+    alert_rule_test:
+      - { alertname: KvorumBackupTooOld, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumBackupTooOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 has had no good backup for two intervals.
+              runbook: docs/operations/runbook.md#kvorumbackuptooold
+  - name: KvorumBackupTooOld stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_backup_age_seconds{job="kvorum", instance="n1"}
+        values: 7300+0x30
+      - series: kvorum_backup_interval_seconds{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_backup_age_seconds{job="kvorum", instance="n2"}
+        values: 7100+0x30
+      - series: kvorum_backup_interval_seconds{job="kvorum", instance="n2"}
+        values: 3600+0x30
+    alert_rule_test:
+      - { alertname: KvorumBackupTooOld, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumCertificateExpiring fires
+    interval: 1m
+    input_series:
+      - series: kvorum_certificate_left_seconds{job="kvorum", instance="n1", certificate="node"}
+        values: 1100000+0x30
+    alert_rule_test:
+      - { alertname: KvorumCertificateExpiring, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1, certificate: node }
+            exp_annotations:
+              summary: The certificate "node" of n1 expires within 14 days.
+              runbook: docs/operations/runbook.md#kvorumcertificateexpiring
+  - name: KvorumCertificateExpiring stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_certificate_left_seconds{job="kvorum", instance="n1", certificate="node"}
+        values: 1300000+0x30
+      - series: kvorum_certificate_left_seconds{job="kvorum", instance="n1", certificate="ab"}
+        values: 100+0x30
+    alert_rule_test:
+      - { alertname: KvorumCertificateExpiring, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumCertificateExpiryImminent fires
+    interval: 1m
+    input_series:
+      - series: kvorum_certificate_left_seconds{job="kvorum", instance="n1", certificate="node"}
+        values: 200000+0x30
+    alert_rule_test:
+      - { alertname: KvorumCertificateExpiryImminent, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumCertificateExpiryImminent
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: n1, certificate: node }
+            exp_annotations:
+              summary: The certificate "node" of n1 expires within 3 days, or has expired.
+              runbook: docs/operations/runbook.md#kvorumcertificateexpiryimminent
+  - name: KvorumCertificateExpiryImminent stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_certificate_left_seconds{job="kvorum", instance="n1", certificate="node"}
+        values: 300000+0x30
+    alert_rule_test:
+      - { alertname: KvorumCertificateExpiryImminent, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumOpenToAnyone fires
+    interval: 1m
+    input_series:
+      - series: kvorum_open_to_anyone{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumOpenToAnyone, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumOpenToAnyone
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 accepts clients without authentication.
+              runbook: docs/operations/runbook.md#kvorumopentoanyone
+  - name: KvorumOpenToAnyone stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_open_to_anyone{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumOpenToAnyone, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumHighRoundTrip fires
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_round_trip_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0.4+0x30
+      - series: kvorum_raft_election_timeout_seconds{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumHighRoundTrip, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumHighRoundTrip
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1, peer: n3 }
+            exp_annotations:
+              summary: Round trips from n1 to n3 exceed a third of the election timeout.
+              runbook: docs/operations/runbook.md#kvorumhighroundtrip
+  - name: KvorumHighRoundTrip stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_raft_follower_round_trip_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0.4+0x30
+      - series: kvorum_raft_election_timeout_seconds{job="kvorum", instance="n1"}
+        values: 4+0x30
+      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumHighRoundTrip, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumClockOffset fires
+    interval: 1m
+    input_series:
+      - series: kvorum_wall_clock_seconds{job="kvorum", instance="n1"}
+        values: 10+60x30
+    alert_rule_test:
+      - { alertname: KvorumClockOffset, eval_time: 9m, exp_alerts: [] }
+      - alertname: KvorumClockOffset
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The clock of n1 differs from that of Prometheus.
+              runbook: docs/operations/runbook.md#kvorumclockoffset
+  - name: KvorumClockOffset stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_wall_clock_seconds{job="kvorum", instance="n1"}
+        values: 1+60x30
+    alert_rule_test:
+      - { alertname: KvorumClockOffset, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumFileDescriptorsLow fires
+    interval: 1m
+    input_series:
+      - series: process_open_fds{job="kvorum", instance="n1"}
+        values: 900+0x30
+      - series: process_max_fds{job="kvorum", instance="n1"}
+        values: 1024+0x30
+    alert_rule_test:
+      - { alertname: KvorumFileDescriptorsLow, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumFileDescriptorsLow
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 is short of file descriptors.
+              runbook: docs/operations/runbook.md#kvorumfiledescriptorslow
+  - name: KvorumFileDescriptorsLow stays quiet
+    interval: 1m
+    input_series:
+      - series: process_open_fds{job="kvorum", instance="n1"}
+        values: 800+0x30
+      - series: process_max_fds{job="kvorum", instance="n1"}
+        values: 1024+0x30
+      - series: kvorum_descriptor_shortages_total{job="kvorum", instance="n1"}
+        values: 2+0x30
+    alert_rule_test:
+      - { alertname: KvorumFileDescriptorsLow, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumOverloaded fires
+    interval: 1m
+    input_series:
+      - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="OVERLOADED"}
+        values: 0+10x30
+    alert_rule_test:
+      - { alertname: KvorumOverloaded, eval_time: 9m, exp_alerts: [] }
+      - alertname: KvorumOverloaded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1, code: OVERLOADED }
+            exp_annotations:
+              summary: n1 rejects writes because too many are pending.
+              runbook: docs/operations/runbook.md#kvorumoverloaded
+  - name: KvorumOverloaded stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="OVERLOADED"}
+        values: 10+0x30
+      - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="NO_SPACE"}
+        values: 0+10x30
+    alert_rule_test:
+      - { alertname: KvorumOverloaded, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumEventLoopLag fires
+    interval: 1m
+    input_series:
+      - series: nodejs_eventloop_lag_p99_seconds{job="kvorum", instance="n1"}
+        values: 0.2+0x30
+    alert_rule_test:
+      - { alertname: KvorumEventLoopLag, eval_time: 9m, exp_alerts: [] }
+      - alertname: KvorumEventLoopLag
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The event loop of n1 is delayed by more than 100 ms.
+              runbook: docs/operations/runbook.md#kvorumeventlooplag
+  - name: KvorumEventLoopLag stays quiet
+    interval: 1m
+    input_series:
+      - series: nodejs_eventloop_lag_p99_seconds{job="kvorum", instance="n1"}
+        values: 0.02+0x30
+    alert_rule_test:
+      - { alertname: KvorumEventLoopLag, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumLogLinesLost fires
+    interval: 1m
+    input_series:
+      - series: kvorum_log_lines_lost_total{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_audit_records_lost_total{job="kvorum", instance="n1"}
+        values: 0+1x30
+    alert_rule_test:
+      - alertname: KvorumLogLinesLost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 has dropped log lines or audit records.
+              runbook: docs/operations/runbook.md#kvorumloglineslost
+  - name: KvorumLogLinesLost stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_log_lines_lost_total{job="kvorum", instance="n1"}
+        values: 5+0x30
+      - series: kvorum_audit_records_lost_total{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumLogLinesLost, eval_time: 20m, exp_alerts: [] }

@@ -1,0 +1,229 @@
+# Prometheus alert rules for kvorum. Each has an entry in docs/operations/runbook.md.
+# They expect one scrape job per cluster (or per cluster and namespace), with "kvorum" in its name.
+groups:
+  - name: kvorum
+    rules:
+      - alert: KvorumMemberDown
+        expr: up{job=~".*kvorum.*"} == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot be scraped.'
+          runbook: docs/operations/runbook.md#kvorummemberdown
+
+      - alert: KvorumMemberUnavailable
+        expr: max by (job, namespace, peer) (kvorum_raft_follower_silence_seconds) > 10
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.peer }} does not respond to the leader.
+          runbook: docs/operations/runbook.md#kvorummemberunavailable
+
+      - alert: KvorumNoFailureTolerance
+        expr: >-
+          max by (job, namespace) (kvorum_cluster_failures_tolerated and kvorum_cluster_voters > 2
+          and kvorum_raft_is_leader == 1) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: One more failure stops the cluster {{ $labels.job }}.
+          runbook: docs/operations/runbook.md#kvorumnofailuretolerance
+
+      - alert: KvorumNoLeader
+        expr: max by (job, namespace) (kvorum_raft_has_leader or 0 * up{job=~".*kvorum.*"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The cluster {{ $labels.job }} has no leader.
+          runbook: docs/operations/runbook.md#kvorumnoleader
+
+      - alert: KvorumFrequentLeaderChanges
+        expr: max by (job, namespace) (increase(kvorum_raft_leader_changes_total[15m])) > 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The leader of {{ $labels.job }} changes often.
+          runbook: docs/operations/runbook.md#kvorumfrequentleaderchanges
+
+      - alert: KvorumMembersDiverged
+        expr: kvorum_members_differ == 1 or increase(kvorum_histories_differ_total[15m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has found members with different data.'
+          runbook: docs/operations/runbook.md#kvorummembersdiverged
+
+      - alert: KvorumFollowerLagging
+        expr: >-
+          max by (job, namespace, peer) (kvorum_raft_follower_lag_seconds
+          and kvorum_raft_follower_silence_seconds < 10) > 30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.peer }} is more than 30 s behind the leader.
+          runbook: docs/operations/runbook.md#kvorumfollowerlagging
+
+      - alert: KvorumSlowDisk
+        expr: histogram_quantile(0.99, rate(kvorum_log_sync_duration_seconds_bucket[3m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is slow: p99 fsync latency is above 100 ms.'
+          runbook: docs/operations/runbook.md#kvorumslowdisk
+
+      - alert: KvorumDiskSpaceLow
+        expr: kvorum_disk_free_bytes < kvorum_db_bytes + 2 ^ 30
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} is nearly full.
+          runbook: docs/operations/runbook.md#kvorumdiskspacelow
+
+      - alert: KvorumDiskFillingUp
+        expr: predict_linear(kvorum_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full within four hours.
+          runbook: docs/operations/runbook.md#kvorumdiskfillingup
+
+      - alert: KvorumNoSpace
+        expr: kvorum_refuses_writes == 1 unless kvorum_store_quota_exceeded == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has no space for writes.'
+          runbook: docs/operations/runbook.md#kvorumnospace
+
+      - alert: KvorumQuotaWarning
+        expr: >-
+          max by (job, namespace) (kvorum_store_quota_warning unless kvorum_store_quota_exceeded == 1) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The store of {{ $labels.job }} is near its quota.
+          runbook: docs/operations/runbook.md#kvorumquotawarning
+
+      - alert: KvorumQuotaReached
+        expr: max by (job, namespace) (kvorum_store_quota_exceeded) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The store of {{ $labels.job }} is at its quota.
+          runbook: docs/operations/runbook.md#kvorumquotareached
+
+      - alert: KvorumBackupFailing
+        expr: kvorum_backup_failing == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last scheduled backup of {{ $labels.instance }} failed.
+          runbook: docs/operations/runbook.md#kvorumbackupfailing
+
+      - alert: KvorumBackupTooOld
+        expr: kvorum_backup_age_seconds > 2 * (kvorum_backup_interval_seconds > 0)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has had no good backup for two intervals.'
+          runbook: docs/operations/runbook.md#kvorumbackuptooold
+
+      - alert: KvorumCertificateExpiring
+        expr: kvorum_certificate_left_seconds < 14 * 86400 >= 3 * 86400
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires within 14 days.
+          runbook: docs/operations/runbook.md#kvorumcertificateexpiring
+
+      - alert: KvorumCertificateExpiryImminent
+        expr: kvorum_certificate_left_seconds < 3 * 86400
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires within 3 days, or has expired.
+          runbook: docs/operations/runbook.md#kvorumcertificateexpiryimminent
+
+      - alert: KvorumOpenToAnyone
+        expr: kvorum_open_to_anyone == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} accepts clients without authentication.'
+          runbook: docs/operations/runbook.md#kvorumopentoanyone
+
+      - alert: KvorumHighRoundTrip
+        expr: >-
+          kvorum_raft_follower_round_trip_seconds > ignoring (peer) group_left () kvorum_raft_election_timeout_seconds / 3
+          and kvorum_raft_follower_silence_seconds < 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Round trips from {{ $labels.instance }} to {{ $labels.peer }} exceed a third of the election timeout.
+          runbook: docs/operations/runbook.md#kvorumhighroundtrip
+
+      - alert: KvorumClockOffset
+        expr: abs(kvorum_wall_clock_seconds - timestamp(kvorum_wall_clock_seconds)) > 3
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from that of Prometheus.
+          runbook: docs/operations/runbook.md#kvorumclockoffset
+
+      - alert: KvorumFileDescriptorsLow
+        expr: >-
+          process_open_fds{job=~".*kvorum.*"} > 0.8 * process_max_fds
+          or increase(kvorum_descriptor_shortages_total[15m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is short of file descriptors.'
+          runbook: docs/operations/runbook.md#kvorumfiledescriptorslow
+
+      - alert: KvorumOverloaded
+        expr: rate(kvorum_writes_refused_total{code="OVERLOADED"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} rejects writes because too many are pending.'
+          runbook: docs/operations/runbook.md#kvorumoverloaded
+
+      - alert: KvorumEventLoopLag
+        expr: nodejs_eventloop_lag_p99_seconds{job=~".*kvorum.*"} > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The event loop of {{ $labels.instance }} is delayed by more than 100 ms.
+          runbook: docs/operations/runbook.md#kvorumeventlooplag
+
+      - alert: KvorumLogLinesLost
+        expr: >-
+          increase(kvorum_log_lines_lost_total[15m]) > 0
+          or increase(kvorum_audit_records_lost_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has dropped log lines or audit records.'
+          runbook: docs/operations/runbook.md#kvorumloglineslost
