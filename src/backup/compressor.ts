@@ -15,7 +15,7 @@ const incompressibleMax = 16;
  * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
  * use three of the four pool threads, which leaves one for writes.
  */
-const aheadMax = 2;
+const aheadDefault = 2;
 
 interface PendingFrame {
   readonly frame: Frame;
@@ -27,6 +27,12 @@ export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pending: PendingFrame[] = [];
   private incompressibleCount = 0;
+  private readonly aheadMax: number;
+
+  /** With `aheadMax` 0, one frame is deflated at a time and none is held back. */
+  constructor(aheadMax = aheadDefault) {
+    this.aheadMax = aheadMax;
+  }
 
   /**
    * Takes the next frame, whose bytes must not change afterwards, and returns the next bytes of the file. Up
@@ -41,7 +47,7 @@ export class BackupCompressor {
     // A failure surfaces when this frame is awaited, which may never happen.
     compressed?.catch(() => undefined);
     this.pending.push({ frame, compressed });
-    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? aheadMax : 0));
+    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.aheadMax : 0));
     const packed: Uint8Array[] = [];
     for (const due of this.pending.splice(0, dueCount))
       packed.push(this.write(due.frame, await due.compressed));

@@ -18,7 +18,7 @@ import { asBuffer, concatBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
-const formatVersionMax = 2;
+const formatVersionMax = 3;
 const magic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 const frameHeadBytes = 16;

@@ -25,12 +25,30 @@ export interface BackupHeader extends SavedState {
   readonly currentOnly: boolean;
   /** When the store was read, in Unix milliseconds by that machine's clock. */
   readonly savedMs: number;
+  /** Present only if the backup was salvaged from a corrupt data directory and may be incomplete. */
+  readonly salvage?: SalvageSummary;
+}
+
+/** What a salvaged backup lacks. */
+export interface SalvageSummary {
+  /** Descriptions of the losses. */
+  readonly lost: readonly string[];
+  /** The number of keys that were reported as missing or uncertain. */
+  readonly affectedKeys: number;
+  /** Access control is off in the backup because its state could not be salvaged. */
+  readonly isAccessLost: boolean;
 }
 
 type Check = (value: unknown) => boolean;
 
 const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
 const isText: Check = (value) => typeof value === 'string' && value !== '' && value.length <= 255;
+
+function isSalvageSummary(value: unknown): boolean {
+  const { lost, affectedKeys, isAccessLost } = (value ?? {}) as Record<string, unknown>;
+  const isList = Array.isArray(lost) && lost.every((text) => typeof text === 'string');
+  return isList && isCount(affectedKeys) && typeof isAccessLost === 'boolean';
+}
 
 const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   clusterId: isText,
@@ -54,12 +72,15 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   hasLargeValues: (value) => value === undefined || typeof value === 'boolean',
   accessItems: (value) => value === undefined || isCount(value),
   isAccessEnabled: (value) => value === undefined || typeof value === 'boolean',
+  salvage: (value) => value === undefined || isSalvageSummary(value),
 };
 
 const names = Object.keys(fields) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup, so that older releases read it where they can. */
 export function backupVersionOf(header: BackupHeader): number {
+  // An older release would ignore the field, and restore an incomplete backup as a complete one.
+  if (header.salvage !== undefined) return 3;
   return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
 }
 

@@ -2,7 +2,7 @@
 // are public API; the engine is not reachable from here. Importing this file must not load server modules.
 
 export { KvorumError, type ErrorCode, type KvorumErrorOptions, type Outcome } from '../base/errors.js';
-export type { BackupHeader } from '../backup/header.js';
+export type { BackupHeader, SalvageSummary } from '../backup/header.js';
 export type { Backup } from './backups/types.js';
 export { KvorumClient } from './client.js';
 export type { ClientClock } from './clock-types.js';

@@ -10,6 +10,16 @@ import type { StorageEvent } from '../storage/events.js';
 import type { Corruption, CorruptionMarker } from '../storage/data-dir/corruption-marker.js';
 import type { TransportEvent } from '../transport/events.js';
 
+/** Scheduled backups. */
+type BackupEvent =
+  | {
+      readonly kind: 'backupSaved';
+      readonly file: string;
+      readonly revision: number;
+      readonly tookMs: Millis;
+    }
+  | { readonly kind: 'backupFailed'; readonly directory: string; readonly error: string };
+
 /** Background verification of the stored data. */
 type ScrubEvent =
   | { readonly kind: 'scrubStarted'; readonly isRequested: boolean }
@@ -351,6 +361,7 @@ export interface StagingFailure {
 }
 
 export type NodeEvent =
+  | BackupEvent
   | ScrubEvent
   | ProcessEvent
   | BootstrapEvent

@@ -2,6 +2,7 @@
 
 export { loadClusterFile, parseClusterConfig, type ClusterConfig } from './config/cluster-file.js';
 export type { ClusterOptions, NodeOptions } from './config/cluster-options.js';
+export type { BackupConfig } from './config/backup.js';
 export { defaultNodeConfig, type NodeConfig } from './config/node-config.js';
 export { startServer } from '../gateway/start.js';
 export type { RunningServer, ServerOptions } from './server.js';

@@ -20,10 +20,12 @@ import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
+import { backupScheduleOf, type BackupConfig } from './config/backup.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { etcdListenOf } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
+import { nodeBackupScheduler } from './backup/node-scheduler.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
@@ -36,12 +38,11 @@ import { AuditLog } from './observability/audit-log.js';
 import { openAuditOutput } from './observability/audit-output.js';
 import { createRoutes } from './observability/http.js';
 import type { LogLevel } from './observability/logger.js';
-import { Metrics } from './observability/metrics.js';
+import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
 import { ServerNode } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { nodeScrubber } from './scrub/node-scrubber.js';
-import type { Scrubber } from './scrub/scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
 import { openFilesOfProcess } from './resources/open-files.js';
 import { packageVersion } from './version.js';
@@ -71,6 +72,10 @@ export interface ServerOptions {
    * `nodeId` is not the smallest id in `cluster`.
    */
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
+  /** Lets `restore` be a salvaged backup, which is incomplete. Default: `false`. */
+  readonly acceptDataLoss?: boolean | undefined;
+  /** Overrides the settings of scheduled backups in `cluster`, one by one. */
+  readonly backup?: BackupConfig | undefined;
   /**
    * Once the cluster has a quorum, writes a root token that is valid for one hour to `recovery.token` in the data
    * directory. Does nothing while access control is off. Default: `false`.
@@ -159,6 +164,8 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   // Check this first, because taking the lock writes to the directory.
   refuseLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
+  // Reject invalid settings before anything is opened.
+  backupScheduleOf(options.backup, cluster.backup);
   const listen = listenOf(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const alsoListen = etcdListenOf(cluster.etcd, listen);
@@ -251,7 +258,7 @@ async function startInDirectory(
     events,
     clusterName: options.cluster.name,
     certifiedCluster: options.cluster.tls?.cluster,
-    trouble: () => listeners.trouble,
+    trouble: () => [listeners.trouble, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
     software: thisSoftware,
     nodeId: memberId,
@@ -264,16 +271,18 @@ async function startInDirectory(
     pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
-  const metrics = metricsOf(node, listeners, logs, scrubber, config);
+  const backups = nodeBackupScheduler(node, options, report);
+  const metrics = metricsOf(node, listeners, logs, { scrubber, backups }, config);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, directory, node, report);
   const mounted = mount({ node, env: systemEnv, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, leases, scrubber, mounted], listeners, directory, report);
+    closeAll([metrics, leases, scrubber, backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
   await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
   node.start();
   scrubber.start();
+  backups?.start();
   const stopped = ended.then((error) => afterClose(error, close, logs));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
   return {
@@ -323,13 +332,13 @@ function metricsOf(
   node: ServerNode,
   listeners: Listeners,
   { log, audit }: Logs,
-  scrubber: Scrubber,
+  jobs: Pick<MetricSource, 'scrubber' | 'backups'>,
   { raft }: NodeConfig,
 ): Metrics {
   return new Metrics({
     node,
     listeners,
-    scrubber,
+    ...jobs,
     audit,
     clock: systemClock,
     timers: systemTimers,
@@ -365,13 +374,13 @@ async function afterClose(
 
 /** Resolves with the error if closing failed. */
 async function closeAll(
-  services: readonly Stoppable[],
+  services: readonly (Stoppable | undefined)[],
   listeners: Listeners,
   directory: DataDir,
   report: Report<NodeEvent>,
 ): Promise<Error | undefined> {
   try {
-    for (const each of services) await each.stop();
+    for (const each of services) await each?.stop();
     await listeners.close();
     await closeDataDir(directory, report);
     return undefined;
@@ -418,7 +427,7 @@ async function openDataDir(
  */
 async function memberIdIn(
   directory: DataDir,
-  { nodeId: name, join, restore: backup, cluster }: ServerOptions,
+  { nodeId: name, join, restore: backup, acceptDataLoss, cluster }: ServerOptions,
   address: string,
   report: Report<NodeEvent>,
 ): Promise<string> {
@@ -426,7 +435,16 @@ async function memberIdIn(
   try {
     if (backup !== undefined) {
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
-      await restoreNode({ disk, stores, entropy: systemEntropy, nodeId: name, address, others, backup });
+      await restoreNode({
+        disk,
+        stores,
+        entropy: systemEntropy,
+        nodeId: name,
+        address,
+        others,
+        backup,
+        acceptDataLoss,
+      });
     }
     checkNoUnfinishedRestore(disk);
     if (join !== undefined && readLocalMember(disk) === undefined) {
@@ -494,6 +512,7 @@ function reload(
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
     if (!isDeepStrictEqual(cluster.etcd, started.cluster.etcd)) settings.push('etcd');
     if (!isDeepStrictEqual(cluster.audit, started.cluster.audit)) settings.push('audit');
+    if (!isDeepStrictEqual(cluster.backup, started.cluster.backup)) settings.push('backup');
     report({ kind: 'clusterFileRead' });
     if (settings.length > 0) report({ kind: 'settingsNeedRestart', settings });
     return cluster;

@@ -2,6 +2,7 @@
 
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
+import { visible } from '../terminal/escapes.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
 /** What has been read from a backup file. */
@@ -13,6 +14,9 @@ export interface ReadBackup {
   /** `undefined` if only the header was read. */
   readonly totals: BackupTotals | undefined;
 }
+
+export const salvageWarning =
+  'warning: this backup is salvaged and INCOMPLETE; a restore needs --accept-data-loss';
 
 export function clusterOf({ clusterName, clusterId }: BackupHeader): string {
   return clusterName === null ? clusterId : `${clusterName} (${clusterId})`;
@@ -31,6 +35,7 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
   const rows = [
     ['cluster', clusterOf(header)],
     ['from', from],
+    ...salvageRows(header),
     ['saved', `${dateOf(header.savedMs)}, ${ageOf(nowMs - header.savedMs)} ago`],
     ['revision', String(revision)],
     ['history', history],
@@ -44,6 +49,12 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
   ];
   rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : contentsOf(totals)]);
   return alignColumns(rows);
+}
+
+function salvageRows({ salvage }: BackupHeader): string[][] {
+  if (salvage === undefined) return [];
+  const keys = `INCOMPLETE; ${salvage.affectedKeys} keys were listed as missing or uncertain`;
+  return [['salvaged', keys], ...salvage.lost.map((text) => ['lost', visible(text)])];
 }
 
 function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[][] {

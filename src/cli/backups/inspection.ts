@@ -10,7 +10,7 @@ import { interruptible } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { ranked, rankingLines } from './ranking.js';
-import { backupToJson, metadataLines, type ReadBackup } from './description.js';
+import { backupToJson, metadataLines, salvageWarning, type ReadBackup } from './description.js';
 
 export interface InspectFlags {
   readonly json?: boolean;
@@ -42,6 +42,12 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
     }
   }
   await printBackups(whole, json);
+  const salvaged = whole.filter(({ header }) => header.salvage !== undefined);
+  if (salvaged.length > 0) {
+    for (const { file } of salvaged) printMessage(`${file}: ${salvageWarning}`);
+    process.exitCode ??= exitCodes.safety;
+    return;
+  }
   if (json || whole.length === 0) return;
   const all = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
   const some = `only ${whole.length} of ${files.length} backups ${whole.length === 1 ? 'is' : 'are'} intact`;

@@ -15,9 +15,12 @@ export function ranked<Backup extends Pick<ReadBackup, 'header'>>(backups: reado
   return [...byCluster.values()].map((ofOne) => ofOne.sort((a, b) => compare(b.header, a.header)));
 }
 
-/** Positive if `a` is more up to date than `b`. */
+/** Positive if `a` is more up to date than `b`. A salvaged backup ranks below every complete one. */
 function compare(a: BackupHeader, b: BackupHeader): number {
-  return a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly);
+  const completeness = Number(a.salvage === undefined) - Number(b.salvage === undefined);
+  return (
+    completeness || a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly)
+  );
 }
 
 /** Formats the ranking of two or more backups. */
@@ -33,7 +36,8 @@ function rankingOf(backups: readonly ReadBackup[]): string[] {
   const rows = backups.map(({ file, header }) => {
     const { nodeId, term, index, revision, wallTimeMs, currentOnly } = header;
     const history = currentOnly ? 'no' : 'yes';
-    return [file, nodeId, String(term), String(index), String(revision), history, dateOf(wallTimeMs)];
+    const name = header.salvage === undefined ? file : `${file} (salvaged)`;
+    return [name, nodeId, String(term), String(index), String(revision), history, dateOf(wallTimeMs)];
   });
   const head = ['file', 'node', 'term', 'last entry', 'revision', 'history', 'written'];
   const verdict = backups.length > 1 ? ['', ...verdictLines(backups)] : [];
@@ -49,6 +53,9 @@ function verdictLines(backups: readonly ReadBackup[]): string[] {
   const names = equal.map(({ file }) => file).join(', ');
   const fact = equal.length > 1 ? `${names} are equally up to date` : `${names} is the most up to date`;
   const lines = [`${fact} (${end}).`];
+  if (backups.some(({ header }) => header.salvage !== undefined)) {
+    return [...lines, 'Salvaged backups are incomplete and ranked last, even if they have newer writes.'];
+  }
   const sameEnd = next.header.term === term && next.header.index === index;
   if (equal.length === 1 && sameEnd)
     lines.push('Other backups end at the same log index, but were saved without history.');

@@ -93,7 +93,7 @@ export async function saveDataDirectory(
  * therefore never touch it, and the next backup of the same data directory removes what a killed command left
  * behind.
  */
-function scratchOf(file: string, dataDirectory: string): string {
+export function scratchOf(file: string, dataDirectory: string): string {
   if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
   return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
@@ -144,11 +144,11 @@ async function copy(
  * For example `shop-2026-01-31T120000Z.backup`. A backup of a data directory also includes the node ID,
  * because different nodes may be saved in the same second.
  */
-function defaultName({ clusterName, clusterId, savedMs, source, nodeId }: BackupHeader): string {
+function defaultName({ clusterName, clusterId, savedMs, source, nodeId, salvage }: BackupHeader): string {
   const date = new Date(savedMs)
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')
     .replaceAll(':', '');
   const node = source === 'folder' ? `-${nodeId}` : '';
-  return `${clusterName ?? clusterId.slice(0, 8)}${node}-${date}.backup`;
+  return `${clusterName ?? clusterId.slice(0, 8)}${node}-${date}${salvage === undefined ? '' : '-salvaged'}.backup`;
 }

@@ -17,6 +17,8 @@ export function addBackupCommands(program: Command): void {
 }
 
 interface SaveFlags extends ClientFlags {
+  readonly salvage?: boolean;
+  readonly withoutAccessControl?: boolean;
   readonly from?: string;
   readonly currentOnly?: boolean;
   readonly rateLimit?: number;
@@ -36,35 +38,49 @@ function addSave(backup: Command): void {
       '--data-dir <folder>',
       'back up the data directory of a stopped node, including the end of its log, instead of a running cluster',
     )
+    .option(
+      '--salvage',
+      'with --data-dir: save what is readable from a corrupt directory, and list what is missing',
+    )
+    .option('--without-access-control', 'with --salvage: save the keys even if users and roles are lost')
     .addOption(
       new Option(
         '--rate-limit <rate>',
         'maximum bytes per second to read from the node, such as 20MB',
       ).argParser(parseRate),
     )
-    .action(async (file: string | undefined, flags: SaveFlags) => {
-      const {
-        save,
-        saveDataDirectory: saveDirectory,
-        checkTarget,
-      }: typeof Save = await import('../backups/save.js');
-      const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
-      if (dataDir !== undefined && from !== undefined) {
-        throw new UsageError(
-          '--data-dir cannot be used with --from: the directory already determines the node',
-        );
-      }
-      checkTarget(file);
-      requireCompleteOutput();
-      await interruptible(async ({ signal }) => {
-        const options = { file, rateLimit, json, signal };
-        if (dataDir !== undefined) return saveDirectory(dataDir, currentOnly === true, options);
-        return withClient(flags, async (client) => {
-          await using source = await client.backup({ from, currentOnly, timeoutMs, signal });
-          await save(source, options);
-        });
-      });
+    .action(runSave);
+}
+
+async function runSave(file: string | undefined, flags: SaveFlags): Promise<void> {
+  const {
+    save,
+    saveDataDirectory: saveDirectory,
+    checkTarget,
+  }: typeof Save = await import('../backups/save.js');
+  const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
+  if (dataDir !== undefined && from !== undefined) {
+    throw new UsageError('--data-dir cannot be used with --from: the directory already determines the node');
+  }
+  if (flags.salvage === true && dataDir === undefined) {
+    throw new UsageError('--salvage needs --data-dir: give the data directory of the stopped node');
+  }
+  if (flags.withoutAccessControl === true && flags.salvage !== true) {
+    throw new UsageError('--without-access-control can be used only with --salvage');
+  }
+  checkTarget(file);
+  requireCompleteOutput();
+  await interruptible(async ({ signal }) => {
+    const options = { file, rateLimit, json, signal };
+    if (dataDir !== undefined && flags.salvage === true) {
+      return (await import('../backups/salvage.js')).salvageDataDirectory(dataDir, flags, options);
+    }
+    if (dataDir !== undefined) return saveDirectory(dataDir, currentOnly === true, options);
+    return withClient(flags, async (client) => {
+      await using source = await client.backup({ from, currentOnly, timeoutMs, signal });
+      await save(source, options);
     });
+  });
 }
 
 const files = 'backup files; backups of the same cluster are listed newest first';

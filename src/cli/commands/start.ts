@@ -13,11 +13,12 @@ import { visible } from '../terminal/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
 import { endProcess, printMessage } from '../terminal/output.js';
+import { addBackupFlags, backupConfigOf, type BackupFlags } from './start-backup.js';
 import { followJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
-interface StartFlags extends StartConfigFlags {
+interface StartFlags extends BackupFlags, StartConfigFlags {
   readonly listen?: string;
   readonly health?: string;
   readonly insecure?: boolean;
@@ -38,7 +39,7 @@ interface StartFlags extends StartConfigFlags {
 const stopTimeMs = 7_000;
 
 export function addStartCommand(program: Command): void {
-  program
+  const command = program
     .command('start')
     .description('run one node until SIGTERM or Ctrl-C')
     .addOption(
@@ -105,6 +106,7 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
     .action(runStart);
+  addBackupFlags(command);
 }
 
 function joinTokenFileOption(): Option {
@@ -169,7 +171,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
       (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
       const { openBackupToRestore } = await import('../../server/backup/file.js');
-      backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal);
+      backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal, flags.acceptDataLoss);
     }
     server = await startServer({
       nodeId: name,
@@ -177,6 +179,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       dataDirectory,
       join,
       restore: backup,
+      ...backupConfigOf(flags),
       recoverAccess: flags.recoverAccess,
       logLevel: flags.logLevel,
       audit: { level: flags.audit, file: flags.auditFile },

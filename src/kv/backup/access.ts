@@ -22,7 +22,7 @@ const pageBytes = 262_144;
 
 /** Reads and verifies the whole table, which is bounded. Fails with `CORRUPT` or a store error. */
 export function readSavedAccess(
-  view: StoreView,
+  view: Pick<StoreView, 'fetchRange'>,
   done: (error: Error | undefined, access: SavedAccess) => void,
 ): void {
   const pages: SavedAccessItem[][] = [];

@@ -19,7 +19,8 @@ export async function dryRunRestore(
   const scratch = await mkdtemp(join(directory, 'kvorum-rehearsal-'));
   const stores = new LevelStores(scratch);
   try {
-    const restored = await restoreFirstStore(stores, backup);
+    // A dry run loses nothing, so it accepts a salvaged backup.
+    const restored = await restoreFirstStore(stores, backup, true);
     await openStandaloneStore(stores, restored.storeName);
     return restored;
   } finally {

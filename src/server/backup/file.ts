@@ -10,6 +10,7 @@ import { checkKnownLevel, thisSoftware } from '../../kv/format-level.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
+import { checkComplete } from './restore.js';
 
 const chunkBytes = 262_144;
 
@@ -26,13 +27,14 @@ export async function openBackupToRestore(
   path: string,
   dataDirectory: string,
   signal: AbortSignal,
+  acceptDataLoss = false,
 ): Promise<BackupFile> {
   const isNewDirectory = !existsSync(dataDirectory);
   if (isNewDirectory) makePrivateDirectory(dataDirectory, () => undefined);
   const disk = new NodeDisk(dataDirectory);
   const isNewMarker = markRestore(disk);
   try {
-    return await openBackupFile(path, signal);
+    return await openBackupFile(path, signal, acceptDataLoss);
   } catch (error) {
     if (isNewMarker && !signal.aborted) {
       unmarkRestore(disk);
@@ -47,14 +49,18 @@ export async function openBackupToRestore(
  * verifies it instead. Opening and reading both reject with `CONFIG` if the file is unreadable, and with
  * `ABORTED` at the first chunk after the signal fires.
  */
-export async function openBackupFile(path: string, signal: AbortSignal): Promise<BackupFile> {
+export async function openBackupFile(
+  path: string,
+  signal: AbortSignal,
+  acceptDataLoss = false,
+): Promise<BackupFile> {
   const file = await open(path).catch(unreadable(path));
   try {
     const stats = await file.stat().catch(unreadable(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
     const chunks = (): AsyncGenerator<Uint8Array, void> => chunksOf(file, path, isPipe, signal);
-    if (!isPipe) await checkFrames(chunks());
+    if (!isPipe) await checkFrames(chunks(), acceptDataLoss);
     return { [Symbol.asyncIterator]: chunks, close: () => file.close() };
   } catch (error) {
     await file.close();
@@ -66,7 +72,7 @@ export async function openBackupFile(path: string, signal: AbortSignal): Promise
 }
 
 /** Checksums cover every byte, so the frames need not be decompressed. */
-async function checkFrames(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: boolean): Promise<void> {
   const frames = new FrameReader();
   for await (const chunk of chunks) {
     for (const { kind, packing, body, offset } of frames.push(chunk)) {
@@ -74,6 +80,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>): Promise<void> {
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackup(offset, header);
       checkKnownLevel(header.formatLevel, thisSoftware, 'the backup has');
+      checkComplete(header, acceptDataLoss);
     }
   }
   frames.end();

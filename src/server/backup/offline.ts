@@ -80,10 +80,10 @@ export async function openOfflineBackup(options: OfflineBackupOptions): Promise<
   }
 }
 
-type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
+export type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
 
 /** A node's state at the end of its log. */
-interface Contents {
+export interface Contents {
   readonly state: SavedState;
   /** The highest index that the node knew to be committed. */
   readonly commitIndex: number;
@@ -142,27 +142,7 @@ class DataDirCopy {
     const { scratchDirectory, currentOnly } = this.options;
     const stores = new LevelStores(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
-    let settle: Done = () => undefined;
-    const contain = (run: () => void): void => {
-      try {
-        run();
-      } catch (error) {
-        settle(error as Error);
-      }
-    };
-    const opened = await openScratchStore(containStores(stores, contain), this.current.store);
-    const { log, commitIndex } = this.openLog(opened.stateMachine.appliedIndex);
-    await new Promise<void>((resolve, reject) => {
-      settle = (error) => (error === undefined ? resolve() : reject(error));
-      applyLog(opened, log, contain, settle);
-    });
-    const reader = new BackupStateReader(viewOfIdleStore(opened.store, backupTables), currentOnly);
-    const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
-    return {
-      state: defined(await readState(), 'the state of the store'),
-      commitIndex,
-      parts: partsOf(reader),
-    };
+    return await replayOntoStore(stores, this.current.store, currentOnly, (index) => this.openLog(index).log);
   }
 
   private async readLegacy(): Promise<Contents> {
@@ -197,6 +177,44 @@ class DataDirCopy {
 }
 
 /**
+ * Opens a scratch store and applies the log that `openLog` returns for its applied index and term. The parts
+ * can be iterated more than once.
+ */
+export async function replayOntoStore(
+  stores: LevelStores,
+  name: string,
+  currentOnly: boolean,
+  openLog: (appliedIndex: number, appliedTerm: number) => ReadOnlyWal,
+): Promise<Contents> {
+  let settle: Done = () => undefined;
+  const contain = (run: () => void): void => {
+    try {
+      run();
+    } catch (error) {
+      settle(error as Error);
+    }
+  };
+  const opened = await openScratchStore(containStores(stores, contain), name);
+  const { appliedIndex, appliedTerm } = opened.stateMachine;
+  const log = openLog(appliedIndex, appliedTerm);
+  await new Promise<void>((resolve, reject) => {
+    settle = (error) => (error === undefined ? resolve() : reject(error));
+    applyLog(opened, log, contain, settle);
+  });
+  const begin = async (): Promise<[BackupStateReader, SavedState]> => {
+    const reader = new BackupStateReader(viewOfIdleStore(opened.store, backupTables), currentOnly);
+    const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
+    return [reader, defined(await readState(), 'the state of the store')];
+  };
+  const parts = async function* (): AsyncGenerator<SavedPart, void> {
+    yield* partsOf((await begin())[0]);
+  };
+  const [, state] = await begin();
+  const commitIndex = Math.max(log.hardState.commitIndex, appliedIndex);
+  return { state, commitIndex, parts: { [Symbol.asyncIterator]: parts } };
+}
+
+/**
  * Runs `openLog`, and reports a gap between the store and the log as a truncated store. LevelDB treats a
  * truncated file as a torn write and opens an older state, so the store then ends before the log begins.
  */
@@ -212,7 +230,8 @@ function reportStoreGap<T>(store: string, openLog: () => T): T {
   }
 }
 
-function memberOf(disk: NodeDisk, dataDirectory: string): Member {
+/** Throws `CONFIG` if the directory does not identify a member. */
+export function memberOf(disk: NodeDisk, dataDirectory: string): Member {
   const directory = readOnlyDisk(disk);
   const identity = identityOf(directory);
   const record = identity === undefined ? undefined : readClusterRecord(directory);
@@ -230,7 +249,8 @@ async function* partsOf(reader: BackupStateReader): AsyncGenerator<SavedPart, vo
   for (let part = await next(); part !== undefined; part = await next()) yield part;
 }
 
-async function* bytesOf(
+/** Encodes a backup file. */
+export async function* bytesOf(
   parts: AsyncIterable<SavedPart>,
   header: BackupHeader,
 ): AsyncGenerator<Uint8Array, void> {

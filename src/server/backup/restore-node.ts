@@ -29,6 +29,8 @@ export interface RestoreNodeOptions {
   /** The other nodes of the cluster file. */
   readonly others: readonly NodeId[];
   readonly backup: AsyncIterable<Uint8Array>;
+  /** Allows a salvaged backup. Default `false`. */
+  readonly acceptDataLoss?: boolean | undefined;
 }
 
 const idBytes = 16;
@@ -75,7 +77,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   checkNoMember(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
-  const { formatLevel, header } = await restoreFirstStore(stores, backup);
+  const { formatLevel, header } = await restoreFirstStore(stores, backup, options.acceptDataLoss);
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
   const formation = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
@@ -85,7 +87,11 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
 }
 
 /** Restores the backup under the store name that a new node opens first. */
-export function restoreFirstStore(stores: Stores, backup: AsyncIterable<Uint8Array>): Promise<RestoredStore> {
+export function restoreFirstStore(
+  stores: Stores,
+  backup: AsyncIterable<Uint8Array>,
+  acceptDataLoss = false,
+): Promise<RestoredStore> {
   const chunks = backup[Symbol.asyncIterator]();
   const wallTimeMs = Math.round(systemClock.wallMs());
   return new Promise((resolve, reject) => {
@@ -96,7 +102,7 @@ export function restoreFirstStore(stores: Stores, backup: AsyncIterable<Uint8Arr
       );
     };
     const options = { stores, storeName: firstCurrent.store, software: thisSoftware, wallTimeMs, read };
-    restoreStore(options, (error, restored) => {
+    restoreStore({ ...options, acceptDataLoss }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);
     });

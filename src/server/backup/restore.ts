@@ -18,6 +18,8 @@ export interface RestoreOptions {
   readonly wallTimeMs: number;
   /** Bytes of records per write batch. Default 32 MiB. */
   readonly batchBytesMax?: number;
+  /** Allows a salvaged backup. Default `false`. */
+  readonly acceptDataLoss?: boolean;
   /** Supplies the next bytes of the backup, or `undefined` at its end. */
   read(done: (error: Error | undefined, bytes: Uint8Array | undefined) => void): void;
 }
@@ -46,6 +48,15 @@ export function restoreStore(options: RestoreOptions, done: RestoreDone): void {
       else new Restore(options, store, done).readNext();
     });
   });
+}
+
+/** Throws `CONFIG` for a salvaged backup, unless the operator accepts its losses. */
+export function checkComplete({ salvage }: BackupHeader, acceptDataLoss = false): void {
+  if (salvage === undefined || acceptDataLoss) return;
+  throw new KvorumError(
+    'CONFIG',
+    `the backup was salvaged from a corrupt data directory and is incomplete (lost: ${salvage.lost.join('; ')}): use a complete backup, or add --accept-data-loss`,
+  );
 }
 
 class Restore {
@@ -86,6 +97,7 @@ class Restore {
   private take(part: BackupPart): void {
     if (part.kind === 'header') {
       const { wallTimeMs, software } = this.options;
+      checkComplete(part.header, this.options.acceptDataLoss);
       this.header = part.header;
       this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software);
     } else if (part.kind !== 'end') {

@@ -16,6 +16,7 @@ import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
 import { auditFields, type AuditConfig } from './audit.js';
+import { backupFields, type BackupConfig } from './backup.js';
 import { cgroupMemoryLimit } from './cgroup.js';
 import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
@@ -51,6 +52,8 @@ export interface ClusterConfig {
   readonly etcd?: EtcdConfig | undefined;
   /** The settings of the audit log. */
   readonly audit?: AuditConfig | undefined;
+  /** The settings of scheduled backups, which are off by default. */
+  readonly backup?: BackupConfig | undefined;
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
@@ -110,6 +113,7 @@ export const clusterFile = z.strictObject({
   http: httpFields.optional(),
   etcd: etcdFields.optional(),
   audit: auditFields.optional(),
+  backup: backupFields.optional(),
 });
 
 /**
@@ -147,6 +151,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === 'tls') return Object.keys(tlsFields.shape);
   if (part === 'etcd') return Object.keys(etcdFields.shape);
   if (part === 'audit') return Object.keys(auditFields.shape);
+  if (part === 'backup') return Object.keys(backupFields.shape);
   if (part === 'http') return Object.keys(httpFields.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
   return settings === undefined ? [] : Object.keys(settings);
@@ -195,9 +200,15 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
       cause,
     });
   }
-  const config = parseClusterConfig(json, path, memoryBudgetBytes);
+  const config = withBackupDirectoryAt(dirname(path), parseClusterConfig(json, path, memoryBudgetBytes));
   if (config.tls === undefined) return config;
   return { ...config, tls: { ...config.tls, folder: resolve(dirname(path), config.tls.folder) } };
+}
+
+function withBackupDirectoryAt(base: string, config: ClusterConfig): ClusterConfig {
+  const { backup } = config;
+  if (backup?.directory === undefined) return config;
+  return { ...config, backup: { ...backup, directory: resolve(base, backup.directory) } };
 }
 
 /**
@@ -249,6 +260,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     http: parsed.data.http,
     etcd: parsed.data.etcd,
     audit: parsed.data.audit,
+    backup: parsed.data.backup,
   };
 }
 

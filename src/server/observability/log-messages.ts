@@ -129,6 +129,13 @@ const logMessages = {
     text: ({ leases, isAtRestart }) =>
       `client certificates are required: ${leases} leases of anonymous clients will be revoked and their keys deleted ${isAtRestart ? 'when the nodes restart with this cluster file' : 'in a few seconds'}`,
   },
+  // Scheduled backups.
+  backupSaved: { level: 'info', text: () => 'scheduled backup saved and verified' },
+  backupFailed: {
+    level: 'error',
+    text: () => 'the scheduled backup failed; older backups are kept',
+    source: ofDisk,
+  },
   // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
   scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },

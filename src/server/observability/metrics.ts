@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.js';
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
+import type { BackupScheduler } from '../backup/scheduler.js';
 import type { ServerNode } from '../node.js';
 import { quotaLevelOf } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
@@ -22,6 +23,8 @@ export interface MetricSource {
   readonly ages: FollowerLag;
   /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats'>;
+  /** Absent if scheduled backups are off. */
+  readonly backups?: Pick<BackupScheduler, 'stats'> | undefined;
   /** The responses of the HTTP API, by status. */
   readonly httpResponses?: ReadonlyMap<number, number>;
   /** Absent if the node writes no audit log. */
@@ -380,6 +383,41 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'storage/disk',
     read: ({ node }) => node.events.of('descriptorsShort'),
+  },
+  kvorum_backup_interval_seconds: {
+    type: 'gauge',
+    help: 'Time between scheduled backups; 0 if they are off.',
+    unit: 'seconds',
+    from: 'server/backup',
+    read: ({ backups }) => (backups?.stats.intervalMs ?? 0) / 1_000,
+  },
+  kvorum_backup_age_seconds: {
+    type: 'gauge',
+    help: 'Age of the last verified scheduled backup, also across restarts; without one, of the process. 0 if they are off.',
+    unit: 'seconds',
+    from: 'server/backup',
+    read: ({ backups }) => (backups?.stats.ageMs ?? 0) / 1_000,
+  },
+  kvorum_backup_last_success_timestamp_seconds: {
+    type: 'gauge',
+    help: 'Unix time of the last verified scheduled backup; 0 if there is none.',
+    unit: 'seconds',
+    from: 'server/backup',
+    read: ({ backups }) => (backups?.stats.savedMs ?? 0) / 1_000,
+  },
+  kvorum_backup_failing: {
+    type: 'gauge',
+    help: '1 if the last attempt of a scheduled backup failed.',
+    unit: '1',
+    from: 'server/backup',
+    read: ({ backups }) => Number(backups?.stats.failure !== undefined),
+  },
+  kvorum_backup_failures_total: {
+    type: 'counter',
+    help: 'Failed attempts of scheduled backups.',
+    unit: '1',
+    from: 'server/backup',
+    read: ({ node }) => node.events.of('backupFailed'),
   },
   kvorum_scrub_running: {
     type: 'gauge',

@@ -69,6 +69,60 @@ export async function checkBlocks(
   }
 }
 
+/** One operation on a key. */
+export interface TableEntry {
+  readonly key: ByteString;
+  readonly value: Uint8Array;
+  readonly sequence: number;
+  readonly isDeletion: boolean;
+}
+
+/** Yields the entries of each intact data block, and a description of each part that is unreadable. */
+export async function* readTable(path: string): AsyncGenerator<readonly TableEntry[] | string, void> {
+  const file = await open(path, 'r');
+  try {
+    const { size } = await file.stat();
+    const footer = await read(file, { offset: Math.max(0, size - footerBytes), bytes: footerBytes });
+    const fields = new FieldReader(footer);
+    // The first handle is that of the metaindex.
+    readHandle(fields);
+    const blocks: BlockHandle[] = [];
+    const problem = await visitBlock({ file, bytes: size }, readHandle(fields), (_key, handle) => {
+      blocks.push(readHandle(new FieldReader(handle)));
+    });
+    if (problem !== undefined) return yield 'its index is unreadable, and with it the whole table';
+    for (const block of blocks) {
+      const entries: TableEntry[] = [];
+      const visit = (key: ByteString, value: Buffer): void => void entries.push(tableEntryOf(key, value));
+      yield (await visitBlock({ file, bytes: size }, block, visit)) ?? entries;
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+/** Visits the entries of a block if its checksum is valid. Otherwise describes the problem. */
+async function visitBlock(
+  table: Table,
+  handle: BlockHandle,
+  visit: (key: ByteString, value: Buffer) => void,
+): Promise<string | undefined> {
+  if (!isWithin(handle, table.bytes)) return badChecksum(handle);
+  const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(
+    () => undefined,
+  );
+  if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
+  if (!hasValidChecksum(block)) return badChecksum(handle);
+  if (block[handle.bytes] !== uncompressed) return `its block at offset ${handle.offset} is compressed`;
+  return findInBlock(block, (key, value) => void visit(key, value));
+}
+
+function tableEntryOf(internalKey: ByteString, value: Uint8Array): TableEntry {
+  const suffix = Buffer.from(internalKey.slice(-keySuffixBytes), 'latin1').readBigUInt64LE(0);
+  const key = internalKey.slice(0, -keySuffixBytes);
+  return { key, value, sequence: Number(suffix >> 8n), isDeletion: Number(suffix & 0xffn) === kindDeletion };
+}
+
 interface Table {
   readonly file: FileHandle;
   readonly bytes: number;

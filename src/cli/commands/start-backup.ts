@@ -1,0 +1,45 @@
+// The flags of `kvorum start` for scheduled backups, and for restoring a salvaged backup.
+
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { BackupConfig } from '../../server/config/backup.js';
+import { parseDuration } from '../terminal/options.js';
+
+export interface BackupFlags {
+  readonly backupDir?: string;
+  /** Milliseconds. */
+  readonly backupInterval?: number;
+  readonly backupKeep?: number;
+  readonly acceptDataLoss?: boolean;
+}
+
+export function addBackupFlags(command: Command): void {
+  const fromFile = 'default: "backup" in the cluster file, else';
+  const directory = `save verified backups to this directory on a schedule (${fromFile} off)`;
+  const interval = `time between scheduled backups, such as 30m (${fromFile} 1h)`;
+  const keep = `number of scheduled backups that this node keeps (${fromFile} 24)`;
+  command
+    .addOption(new Option('--backup-dir <directory>', directory).env('KVORUM_BACKUP_DIR'))
+    .addOption(
+      new Option('--backup-interval <duration>', interval)
+        .env('KVORUM_BACKUP_INTERVAL')
+        .argParser(parseDuration),
+    )
+    .addOption(new Option('--backup-keep <count>', keep).env('KVORUM_BACKUP_KEEP').argParser(parseKeep))
+    .option('--accept-data-loss', 'with --restore: accept a salvaged backup, which is incomplete');
+}
+
+/** The options of `startServer` that these flags set. The server checks their bounds. */
+export function backupConfigOf(flags: BackupFlags): { backup: BackupConfig; acceptDataLoss: boolean } {
+  const {
+    backupDir: directory,
+    backupInterval: intervalMs,
+    backupKeep: keep,
+    acceptDataLoss = false,
+  } = flags;
+  return { backup: { directory, intervalMs, keep }, acceptDataLoss };
+}
+
+function parseKeep(text: string): number {
+  if (/^\d+$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be a whole number, such as 24.');
+}

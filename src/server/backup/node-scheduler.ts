@@ -1,0 +1,44 @@
+// Connects a `BackupScheduler` to a node that runs on real files.
+
+import type { Report } from '../../base/env.js';
+import { backupScheduleOf, type BackupConfig } from '../config/backup.js';
+import type { ClusterConfig } from '../config/cluster-file.js';
+import type { NodeEvent } from '../events.js';
+import type { ServerNode } from '../node.js';
+import { systemClock, systemTimers } from '../platform.js';
+import { BackupDirectory } from './backup-directory.js';
+import { readLocalBackup } from './local-stream.js';
+import { BackupScheduler } from './scheduler.js';
+
+export interface NodeSchedulerOptions {
+  readonly nodeId: string;
+  readonly dataDirectory: string;
+  readonly cluster: Pick<ClusterConfig, 'backup' | 'node'>;
+  readonly backup?: BackupConfig | undefined;
+}
+
+/** Twice the threshold below which a node rejects puts (server/resources/low-disk.ts). */
+const reservedSegments = 8;
+
+/** Returns `undefined` if scheduled backups are off. */
+export function nodeBackupScheduler(
+  node: ServerNode,
+  { nodeId: nodeName, dataDirectory, cluster, backup }: NodeSchedulerOptions,
+  report: Report<NodeEvent>,
+): BackupScheduler | undefined {
+  const schedule = backupScheduleOf(backup, cluster.backup);
+  if (schedule === undefined) return undefined;
+  const reservedBytes = reservedSegments * cluster.node.wal.segmentBytes;
+  const options = { directory: schedule.directory, nodeName, dataDirectory, reservedBytes };
+  return new BackupScheduler({
+    clock: systemClock,
+    timers: systemTimers,
+    report,
+    schedule,
+    directory: () => {
+      const { clusterId } = node.status();
+      return clusterId === '' ? undefined : new BackupDirectory({ ...options, clusterId });
+    },
+    source: (signal) => node.backups && readLocalBackup(node.backups, signal),
+  });
+}

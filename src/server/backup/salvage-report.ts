@@ -1,0 +1,45 @@
+// Collects what a salvage could not save: a list for the operator, and a summary for the backup's header.
+
+import type { SalvageSummary } from '../../backup/header.js';
+import type { ByteString } from '../../base/bytes.js';
+
+export type SalvageFinding =
+  /** A file that is corrupt. That alone need not lose anything. */
+  | { readonly kind: 'corrupt'; readonly text: string }
+  /** Data that is lost and cannot be named by key. */
+  | { readonly kind: 'lost'; readonly text: string }
+  /** `missing`: the key's newest value is not in the backup. `uncertain`: that may be so. */
+  | { readonly kind: 'missing' | 'uncertain'; readonly key: ByteString; readonly text: string };
+
+/** Further findings about keys are only counted. */
+const listedKeysMax = 100_000;
+const summaryLinesMax = 16;
+
+export class SalvageReport {
+  readonly findings: SalvageFinding[] = [];
+  isAccessLost = false;
+  private keyCount = 0;
+  private readonly losses: string[] = [];
+
+  /** `undefined` if the backup is complete. */
+  get summary(): SalvageSummary | undefined {
+    if (this.losses.length === 0) return undefined;
+    const { keyCount: affectedKeys, isAccessLost } = this;
+    return { lost: this.losses.slice(0, summaryLinesMax), affectedKeys, isAccessLost };
+  }
+
+  corruptFiles(problems: readonly string[]): void {
+    for (const text of problems) this.findings.push({ kind: 'corrupt', text });
+  }
+
+  lost(text: string): void {
+    this.losses.push(text);
+    this.findings.push({ kind: 'lost', text });
+  }
+
+  key(kind: 'missing' | 'uncertain', key: ByteString, text: string): void {
+    if (++this.keyCount <= listedKeysMax) this.findings.push({ kind, key, text });
+    else if (this.keyCount === listedKeysMax + 1)
+      this.lost(`more keys than the ${listedKeysMax} that are listed`);
+  }
+}

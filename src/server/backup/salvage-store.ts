@@ -1,0 +1,214 @@
+// Derives the current keys from the readable records of a corrupt store. The store holds each key twice: its
+// head in the main database, and its versions in history. Whichever is newer decides, so losing heads loses no
+// key, and losing a version reveals which key is missing. An older value never stands in for a known newer one.
+
+import { join } from 'node:path';
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
+import type { SavedState } from '../../kv/backup/state.js';
+import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
+import { accessLevel, checkKnownLevel, isLarge, thisSoftware } from '../../kv/format-level.js';
+import { tablePrefixes } from '../../kv/pinned-view.js';
+import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
+import {
+  accessPrefix,
+  appliedKey,
+  decodeApplied,
+  liveKey,
+  livePrefix,
+  tombstoneKey,
+  tombstonePrefix,
+  versionKey,
+  versionPrefix,
+  withoutPrefix,
+  type AppliedRecord,
+  type Version,
+} from '../../kv/records/schema.js';
+import { ContentHash, hashHex, hashRecord } from '../../kv/state-hash.js';
+import type { StoreRecord, StoreView } from '../../kv/store.js';
+import { tableKinds } from '../../kv/tables/index.js';
+import { hashTableRecord } from '../../kv/tables/table.js';
+import type { SalvagedRecords } from '../../storage/leveldb/salvage.js';
+import type { SalvageReport } from './salvage-report.js';
+
+export interface SalvagedStore {
+  /** Without the fields of access control. */
+  readonly state: SavedState;
+  /** The entry that the store had applied; 0 if that is unknown. */
+  readonly appliedIndex: number;
+  /** `undefined` if the users and roles cannot be proved complete. */
+  readonly access: SavedAccess | undefined;
+  readonly versions: AsyncIterable<SavedPart>;
+}
+
+/** Working records: a key's newest known write, and the history positions that go into the backup. */
+const newestPrefix = 'k/';
+const savedPrefix = 's/';
+const pageBytes = 262_144;
+
+type Newest = [revision: number, sub: number, isDeleted: boolean];
+
+/** Throws `CORRUPT` if nothing is readable, and `FORMAT` for a store of newer software. */
+export async function salvageStore(
+  directory: string,
+  records: SalvagedRecords,
+  report: SalvageReport,
+): Promise<SalvagedStore> {
+  const ofMain = await records.addDatabase(directory);
+  const ofHistory = await records.addDatabase(join(directory, 'history'));
+  report.corruptFiles([...ofMain, ...ofHistory]);
+  const appliedBytes = records.get(appliedKey);
+  const applied = appliedBytes && unlessCorrupt(() => decodeApplied(appliedBytes));
+  if (applied !== undefined) checkKnownLevel(applied.formatLevel, thisSoftware, 'the store has');
+  const { revision, isValid } = await findNewest(records, applied?.revision ?? 0);
+  if (applied === undefined && revision === 0) {
+    throw new KvorumError(
+      'CORRUPT',
+      `nothing can be salvaged: the store ${directory} has no readable record`,
+    );
+  }
+  const headsThrough = ofMain.length === 0 && isValid ? (applied?.revision ?? 0) : 0;
+  const found = await selectVersions(records, report, headsThrough, ofHistory.length === 0 && isValid);
+  const isExact =
+    applied !== undefined && found.contentHash === hashHex(applied.contentHigh, applied.contentLow);
+  report.lost(
+    isExact
+      ? `history; the current keys match the store's content hash at revision ${revision}`
+      : "history, and keys: the saved keys do not match the store's content hash, and a key whose newest records are all unreadable is absent or outdated without being listed",
+  );
+  const state: SavedState = {
+    index: Math.max(1, applied?.appliedIndex ?? 0),
+    term: Math.max(1, applied?.term ?? 0),
+    revision,
+    compactedRevision: revision,
+    formatLevel: applied?.formatLevel ?? thisSoftware.formatLevelMax,
+    clusterTimeMs: applied?.clusterTimeMs ?? 0,
+    wallTimeMs: applied?.wallTimeMs ?? 0,
+    supersededBytes: applied?.supersededBytes ?? 0,
+    ...found,
+  };
+  const access = applied && (await verifiedAccess(records, applied));
+  return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: savedVersions(records) };
+}
+
+/** Stores each key's newest write. Returns the highest revision, and whether every record could be decoded. */
+async function findNewest(
+  records: SalvagedRecords,
+  appliedRevision: number,
+): Promise<{ revision: number; isValid: boolean }> {
+  const found = { revision: appliedRevision, isValid: true };
+  const kinds = {
+    [versionPrefix]: recordKinds.version,
+    [livePrefix]: recordKinds.live,
+    [tombstonePrefix]: recordKinds.tombstone,
+  };
+  for (const [prefix, kind] of Object.entries(kinds)) {
+    for await (const record of records.under(prefix)) {
+      const head = unlessCorrupt(() => kind.decode(record.key, record.value));
+      found.isValid &&= head !== undefined;
+      if (head === undefined) continue;
+      const key =
+        newestPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
+      const known = records.get(key);
+      if (known !== undefined && decodeNewest(known)[0] > head.modRevision) continue;
+      found.revision = Math.max(found.revision, head.modRevision);
+      await records.put(key, Buffer.from(JSON.stringify([head.modRevision, head.sub, head.deleted])));
+    }
+  }
+  return found;
+}
+
+/** Every live key that was written through the revision `headsThrough` is known to have a head. */
+async function selectVersions(
+  records: SalvagedRecords,
+  report: SalvageReport,
+  headsThrough: number,
+  isHistoryIntact: boolean,
+): Promise<Pick<SavedState, 'contentHash' | 'hasLargeValues'>> {
+  const content = new ContentHash();
+  let hasLargeValues = false;
+  for await (const record of records.under(newestPrefix)) {
+    const key = withoutPrefix(record.key);
+    const [revision, sub, isDeleted] = decodeNewest(record.value);
+    const hasHead = (records.get(liveKey(key)) ?? records.get(tombstoneKey(key))) !== undefined;
+    // Without a head, the key was deleted and compacted, and the corruption has uncovered an old version.
+    if (isDeleted || (!hasHead && revision <= headsThrough)) continue;
+    const found = versionAt(records, versionKey(revision, sub));
+    if (found?.key !== key) {
+      report.key('missing', key, `its value of revision ${revision} is unreadable`);
+      continue;
+    }
+    if (!hasHead && !isHistoryIntact)
+      report.key('uncertain', key, `it may have changed after revision ${revision}`);
+    content.add(
+      ...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId),
+    );
+    hasLargeValues ||= isLarge(found.value);
+    await records.put(savedPrefix + versionKey(revision, sub), new Uint8Array(0));
+  }
+  return { contentHash: hashHex(content.high, content.low), ...(hasLargeValues ? { hasLargeValues } : {}) };
+}
+
+async function* savedVersions(records: SalvagedRecords): AsyncGenerator<SavedPart, void> {
+  let versions: SavedVersion[] = [];
+  let bytes = 0;
+  for await (const { key } of records.under(savedPrefix)) {
+    const found = versionAt(records, withoutPrefix(key));
+    if (found === undefined) throw new KvorumError('DISK', 'the scratch copy of the store is unreadable');
+    versions.push({ ...found, revision: found.modRevision });
+    bytes += found.key.length + found.value.length;
+    if (bytes < pageBytes) continue;
+    yield { kind: 'versions', versions };
+    [versions, bytes] = [[], 0];
+  }
+  if (versions.length > 0) yield { kind: 'versions', versions };
+}
+
+/** Only the hash of all tables reveals a missing or outdated record, such as the switch of access control. */
+async function verifiedAccess(
+  records: SalvagedRecords,
+  applied: AppliedRecord,
+): Promise<SavedAccess | undefined> {
+  if (applied.formatLevel < accessLevel) return { isEnabled: false, pages: [] };
+  const hash = new ContentHash();
+  const items: StoreRecord[] = [];
+  for (const prefix of tablePrefixes(tableKinds)) {
+    for await (const record of records.under(prefix.slice(0, 2))) {
+      const { key, value } = record;
+      if (unlessCorrupt(() => recordKindOf(key)?.decode(key, value)) === undefined) return undefined;
+      hash.add(...hashTableRecord(key, value));
+      if (prefix === accessPrefix) items.push(record);
+    }
+  }
+  if (hashHex(hash.high, hash.low) !== hashHex(applied.tablesHigh, applied.tablesLow)) return undefined;
+  const view: Pick<StoreView, 'fetchRange'> = {
+    fetchRange: ({ start }, done) =>
+      done(
+        undefined,
+        items.filter(({ key }) => key >= start),
+      ),
+  };
+  return new Promise((resolve) =>
+    readSavedAccess(view, (error, access) => resolve(error ? undefined : access)),
+  );
+}
+
+function versionAt(records: SalvagedRecords, storeKey: ByteString): Version | undefined {
+  const record = records.get(storeKey);
+  return record && unlessCorrupt(() => recordKinds.version.decode(storeKey, record));
+}
+
+function decodeNewest(bytes: Uint8Array): Newest {
+  return JSON.parse(Buffer.from(bytes).toString()) as Newest;
+}
+
+/** Returns `undefined` if `read` throws `CORRUPT`. */
+export function unlessCorrupt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (KvorumError.is(error, 'CORRUPT')) return undefined;
+    throw error;
+  }
+}

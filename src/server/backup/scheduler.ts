@@ -1,0 +1,183 @@
+// Decides when a node saves its next scheduled backup, and tracks the outcome for the metrics and the status.
+// One attempt runs at a time. A failure is reported and retried, and never reaches the node.
+
+import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { BackupSchedule } from '../config/backup.js';
+import type { NodeEvent } from '../events.js';
+import type { BackupDirectory, Step, StoredBackup } from './backup-directory.js';
+
+type Directory = Pick<BackupDirectory, 'newest' | 'save' | 'prune'>;
+
+export interface BackupSchedulerOptions {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly report: Report<NodeEvent>;
+  readonly schedule: BackupSchedule;
+  /** `undefined` until the node knows its cluster. */
+  directory(): Directory | undefined;
+  /** The bytes of a new backup, read lazily; `undefined` while no replica runs. */
+  source(signal: AbortSignal): AsyncIterable<Uint8Array> | undefined;
+}
+
+export interface BackupStats {
+  readonly intervalMs: Millis;
+  /** The age of the newest verified backup or, if there is none, of the scheduler. */
+  readonly ageMs: Millis;
+  /** When the newest verified backup was saved, in Unix milliseconds. */
+  readonly savedMs: number | undefined;
+  /** Why the last attempt failed; `undefined` if it succeeded. */
+  readonly failure: string | undefined;
+}
+
+/** How often the scheduler checks whether the node has started. */
+const pollMs: Millis = 200;
+/** An attempt that makes no progress for this long has failed. */
+const stallMs: Millis = 60_000;
+const retryMsMin: Millis = 5_000;
+const retryMsMax: Millis = 900_000;
+/** How long `stop` waits for an attempt to remove its partial file. */
+const stopMs: Millis = 1_000;
+/** After a restart, a backup that is dated further ahead than this does not count as the newest. */
+const clockSkewMsMax: Millis = 60_000;
+
+export class BackupScheduler {
+  private readonly options: BackupSchedulerOptions;
+  private timer: TimerHandle | undefined;
+  private attempt: { readonly aborter: AbortController; readonly ended: Promise<void> } | undefined;
+  private hasReadDirectory = false;
+  private savedMs: number | undefined;
+  /** On the monotonic clock: when the newest backup was saved, or else when the scheduler was created. */
+  private sinceMs: Millis;
+  private failure: string | undefined;
+  private retryMs = retryMsMin;
+  private isStopped = false;
+
+  constructor(options: BackupSchedulerOptions) {
+    this.options = options;
+    this.sinceMs = options.clock.nowMs();
+  }
+
+  get stats(): BackupStats {
+    const { schedule, clock } = this.options;
+    const { savedMs, failure } = this;
+    return { intervalMs: schedule.intervalMs, ageMs: clock.nowMs() - this.sinceMs, savedMs, failure };
+  }
+
+  start(): void {
+    this.runAfter(0);
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    this.clearTimer();
+    const { attempt } = this;
+    if (attempt === undefined) return;
+    attempt.aborter.abort(new KvorumError('ABORTED', 'the node is stopping'));
+    const { timers } = this.options;
+    await new Promise<void>((resolve) => {
+      const deadline = timers.set(stopMs, resolve);
+      void attempt.ended.then(() => timers.clear(deadline)).then(resolve);
+    });
+  }
+
+  private runAfter(delayMs: Millis): void {
+    this.setTimer(delayMs, () => {
+      const aborter = new AbortController();
+      const ended = this.run(aborter)
+        .catch((error: unknown) => {
+          // A stall was reported when it was detected, and a stop is no failure.
+          if (!aborter.signal.aborted) this.failed(error);
+          return this.nextRetryMs();
+        })
+        .then((nextMs) => {
+          this.attempt = undefined;
+          this.runAfter(nextMs);
+        });
+      this.attempt = { aborter, ended };
+    });
+  }
+
+  /** Saves a backup if one is due. Resolves with the time until the next check. */
+  private async run(aborter: AbortController): Promise<Millis> {
+    const { clock, schedule, report } = this.options;
+    const directory = this.options.directory();
+    if (directory === undefined) return pollMs;
+    const step = this.watchProgress(aborter);
+    if (!this.hasReadDirectory) {
+      const found = await directory.newest(clock.wallMs() + clockSkewMsMax, step);
+      if (found !== undefined) this.noteNewest(found);
+      this.hasReadDirectory = true;
+      if (found !== undefined && this.dueInMs() > 0) {
+        this.succeeded();
+        return this.dueInMs();
+      }
+    }
+    const source = this.options.source(aborter.signal);
+    if (source === undefined) return pollMs;
+    const startedMs = clock.nowMs();
+    const saved = await directory.save(source, step);
+    this.noteNewest(saved);
+    const tookMs = Math.round(clock.nowMs() - startedMs);
+    report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
+    await directory.prune(saved, schedule.keep, step);
+    this.succeeded();
+    // Backups that take longer than the interval still leave the node alone for half of the time.
+    return Math.max(this.dueInMs(), Math.min(tookMs, schedule.intervalMs));
+  }
+
+  /** Aborts the attempt if it stalls. Each step restarts that timeout and yields to the event loop. */
+  private watchProgress(aborter: AbortController): Step {
+    const arm = (): void =>
+      this.setTimer(stallMs, () => {
+        const message = `no progress for ${stallMs} ms: the directory does not respond, or the node has no quorum`;
+        const error = new KvorumError('TIMEOUT', message);
+        this.failed(error);
+        aborter.abort(error);
+      });
+    arm();
+    return async () => {
+      await new Promise<void>((resolve) => this.options.timers.set(1, resolve));
+      aborter.signal.throwIfAborted();
+      arm();
+    };
+  }
+
+  private noteNewest({ header: { savedMs } }: StoredBackup): void {
+    const { clock } = this.options;
+    this.savedMs = savedMs;
+    this.sinceMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);
+  }
+
+  private dueInMs(): Millis {
+    return this.options.schedule.intervalMs - this.stats.ageMs;
+  }
+
+  private succeeded(): void {
+    this.failure = undefined;
+    this.retryMs = retryMsMin;
+  }
+
+  private failed(cause: unknown): void {
+    const { directory } = this.options.schedule;
+    const error = cause instanceof Error ? cause.message : String(cause);
+    this.failure = `the scheduled backup to ${directory} failed: ${error}`;
+    this.options.report({ kind: 'backupFailed', directory, error });
+  }
+
+  private nextRetryMs(): Millis {
+    const delayMs = Math.min(this.retryMs, this.options.schedule.intervalMs);
+    this.retryMs = Math.min(2 * this.retryMs, retryMsMax);
+    return delayMs;
+  }
+
+  private setTimer(delayMs: Millis, fire: () => void): void {
+    this.clearTimer();
+    if (!this.isStopped) this.timer = this.options.timers.set(delayMs, fire);
+  }
+
+  private clearTimer(): void {
+    if (this.timer !== undefined) this.options.timers.clear(this.timer);
+    this.timer = undefined;
+  }
+}

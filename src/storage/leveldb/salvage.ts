@@ -1,0 +1,160 @@
+// Collects the readable records of a corrupt store in a scratch database. It parses the tables and logs
+// itself, because LevelDB would write to the directory, and would return corrupt blocks unchecked.
+
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Level } from 'level';
+import type { ByteString } from '../../base/bytes.js';
+import type { StoreRecord } from '../../kv/store.js';
+import { FieldReader } from './bytes.js';
+import { checkLogs } from './check.js';
+import { readRecords } from './log-records.js';
+import { readManifest } from './manifest.js';
+import { readTable, type TableEntry } from './tables.js';
+
+/** A batch starts with the sequence number of its first operation and the operation count. */
+const batchHeaderBytes = 12;
+/** A stored value starts with its sequence number, as a double, and a byte that is 1 for a deletion. */
+const tagBytes = 9;
+const pendingBytesMax = 4 * 1_048_576;
+
+export class SalvagedRecords {
+  private readonly database: Level<Buffer, Buffer>;
+  private readonly pending = new Map<ByteString, Buffer>();
+  private pendingBytes = 0;
+
+  private constructor(database: Level<Buffer, Buffer>) {
+    this.database = database;
+  }
+
+  static async create(scratchDirectory: string): Promise<SalvagedRecords> {
+    const database = new Level<Buffer, Buffer>(scratchDirectory, {
+      keyEncoding: 'buffer',
+      valueEncoding: 'buffer',
+    });
+    await database.open();
+    return new SalvagedRecords(database);
+  }
+
+  /** Adds the readable records of one LevelDB directory. Returns a description of each corrupt file. */
+  async addDatabase(directory: string): Promise<string[]> {
+    const names = await readdir(directory).catch(() => []);
+    const manifest = await readManifest(directory).catch(messageOf);
+    const isListed = typeof manifest !== 'string';
+    const problem = isListed ? await checkLogs(directory, manifest).catch(messageOf) : manifest;
+    const problems = problem === undefined ? [] : [`${directory}: ${problem}`];
+    const unread = new Set(isListed ? manifest.tables.keys() : []);
+    for (const name of names) {
+      const [, digits, extension] = /^(\d+)\.(log|ldb|sst)$/.exec(name) ?? [];
+      if (digits === undefined) continue;
+      const isLog = extension === 'log';
+      // An obsolete file may hold a record whose deletion has been compacted away.
+      if (isListed && !(isLog ? Number(digits) >= manifest.firstLog : unread.delete(Number(digits))))
+        continue;
+      const path = join(directory, name);
+      const found = await this.addFile(isLog ? readLog(path) : readTable(path));
+      if (found !== undefined) problems.push(`${path}: ${found}`);
+    }
+    await this.flush();
+    return [...problems, ...[...unread].map((table) => `${directory}: table ${table} is missing`)];
+  }
+
+  get(key: ByteString): Uint8Array | undefined {
+    const tagged = this.tagged(key);
+    return tagged && valueOf(tagged);
+  }
+
+  /** Stores a working record of the caller, under a prefix that no store uses. */
+  async put(key: ByteString, value: Uint8Array): Promise<void> {
+    await this.add({ key, value, sequence: 0, isDeletion: false });
+  }
+
+  /** The records under a prefix that ends in `/`, in order, as of the first read. */
+  async *under(prefix: ByteString): AsyncGenerator<StoreRecord, void> {
+    await this.flush();
+    const range = { gte: bytesOf(prefix), lt: bytesOf(`${prefix.slice(0, -1)}0`) };
+    for await (const [key, tagged] of this.database.iterator(range)) {
+      const value = valueOf(tagged);
+      if (value !== undefined) yield { key: key.toString('latin1'), value };
+    }
+  }
+
+  close(): Promise<void> {
+    return this.database.close();
+  }
+
+  private async addFile(parts: AsyncIterable<readonly TableEntry[] | string>): Promise<string | undefined> {
+    let first: string | undefined;
+    let count = 0;
+    for await (const part of orReadError(parts)) {
+      if (typeof part === 'string') {
+        first ??= part;
+        count++;
+      } else for (const entry of part) await this.add(entry);
+    }
+    return count > 1 ? `${first}, and ${count - 1} more parts are unreadable` : first;
+  }
+
+  /** The operation with the highest sequence number wins, as in LevelDB. */
+  private async add({ key, value, sequence, isDeletion }: TableEntry): Promise<void> {
+    if ((this.tagged(key)?.readDoubleLE(0) ?? 0) > sequence) return;
+    const tagged = Buffer.allocUnsafe(tagBytes + value.length);
+    tagged.writeDoubleLE(sequence, 0);
+    tagged[tagBytes - 1] = Number(isDeletion);
+    tagged.set(value, tagBytes);
+    this.pending.set(key, tagged);
+    this.pendingBytes += key.length + tagged.length;
+    if (this.pendingBytes >= pendingBytesMax) await this.flush();
+  }
+
+  private tagged(key: ByteString): Buffer | undefined {
+    return this.pending.get(key) ?? this.database.getSync(bytesOf(key));
+  }
+
+  private async flush(): Promise<void> {
+    await this.database.batch(
+      [...this.pending].map(([key, value]) => ({ type: 'put', key: bytesOf(key), value })),
+    );
+    this.pending.clear();
+    this.pendingBytes = 0;
+  }
+}
+
+/** Yields the operations of each intact batch of a LevelDB log, and a description of each corrupt one. */
+async function* readLog(path: string): AsyncGenerator<readonly TableEntry[] | string, void> {
+  for await (const record of readRecords(path)) {
+    if (record.kind === 'bad' || record.bytes.length < batchHeaderBytes) {
+      yield `its batch at offset ${record.offset} is unreadable`;
+      continue;
+    }
+    const entries: TableEntry[] = [];
+    const fields = new FieldReader(record.bytes.subarray(batchHeaderBytes));
+    for (let sequence = Number(record.bytes.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
+      const isDeletion = fields.number() === 0;
+      const key = fields.text().toString('latin1');
+      entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.text(), sequence, isDeletion });
+    }
+    yield fields.isOver ? `its batch at offset ${record.offset} is malformed` : entries;
+  }
+}
+
+/** Ends with the message of a read error, such as EIO, instead of throwing it. */
+async function* orReadError<T>(parts: AsyncIterable<T>): AsyncGenerator<T | string, void> {
+  try {
+    yield* parts;
+  } catch (error) {
+    yield messageOf(error);
+  }
+}
+
+function valueOf(tagged: Buffer): Buffer | undefined {
+  return tagged[tagBytes - 1] === 1 ? undefined : tagged.subarray(tagBytes);
+}
+
+function bytesOf(key: ByteString): Buffer {
+  return Buffer.from(key, 'latin1');
+}
+
+function messageOf(error: unknown): string {
+  return (error as Error).message;
+}

@@ -1,0 +1,157 @@
+// Scheduled backups: what may be deleted from their directory, and how the scheduler handles time and failures.
+
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { Readable } from 'node:stream';
+import { setImmediate as nextTick } from 'node:timers/promises';
+import { afterAll, describe, expect, test } from 'vitest';
+import { BackupEncoder } from '../../src/backup/encoder.js';
+import type { BackupHeader } from '../../src/backup/header.js';
+import { BackupDirectory, type StoredBackup } from '../../src/server/backup/backup-directory.js';
+import { BackupScheduler } from '../../src/server/backup/scheduler.js';
+import { backupScheduleOf } from '../../src/server/config/backup.js';
+import { loadClusterFile } from '../../src/server/config/cluster-file.js';
+import { header } from '../backup/samples.js';
+import { VirtualTime } from './snapshot-world.js';
+
+const root = mkdtempSync(join(tmpdir(), 'kvorum-scheduled-'));
+const step = (): Promise<void> => Promise.resolve();
+
+afterAll(() => rmSync(root, { recursive: true }));
+
+function framesOf(fields: Partial<BackupHeader>): Uint8Array[] {
+  const encoder = new BackupEncoder();
+  return [encoder.begin({ ...header, ...fields }), encoder.end()];
+}
+
+function directoryAt(
+  directory: string,
+  { clusterId = header.clusterId, nodeName = 'n1', reservedBytes = 0 } = {},
+) {
+  const backups = new BackupDirectory({ directory, clusterId, nodeName, dataDirectory: root, reservedBytes });
+  const save = (savedMs: number) => backups.save(Readable.from(framesOf({ clusterId, savedMs })), step);
+  return { backups, save };
+}
+
+describe('the directory', () => {
+  test('retention deletes only older backups of the same node and cluster', async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups, save } = directoryAt(path);
+    const [oldest, replaced] = [await save(1_000), await save(2_000)];
+    writeFileSync(replaced.file, Buffer.concat(framesOf({ savedMs: 77 })));
+    writeFileSync((await save(2_500)).file, 'not a backup');
+    writeFileSync(`${oldest.file}.keep`, readFileSync(oldest.file));
+    await directoryAt(path, { nodeName: 'n1-2' }).save(1_000);
+    await directoryAt(path, { clusterId: `${header.clusterId.slice(0, -1)}0` }).save(1_500);
+    await save(3_000);
+    await save(9_000);
+    const newest = await save(4_000);
+    const before = readdirSync(path);
+    await backups.prune(newest, 2, step);
+    expect(before.filter((name) => !readdirSync(path).includes(name))).toEqual([basename(oldest.file)]);
+  });
+
+  test('a backup that fails verification gets no name, and a corrupt one is not the newest', async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups, save } = directoryAt(path);
+    const [good, bad] = [await save(1_000), await save(2_000)];
+    const truncated = Readable.from(framesOf({ savedMs: 3_000 }).slice(0, 1));
+    await expect(backups.save(truncated, step)).rejects.toMatchObject({ code: 'CORRUPT' });
+    expect(readdirSync(path)).toEqual([basename(good.file), basename(bad.file)]);
+    writeFileSync(bad.file, readFileSync(bad.file).subarray(0, -1));
+    expect((await backups.newest(5_000, step))?.file).toBe(good.file);
+  });
+
+  test("a backup does not take the last space of the node's own disk", async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { save } = directoryAt(path, { reservedBytes: Number.MAX_SAFE_INTEGER });
+    await expect(save(1_000)).rejects.toMatchObject({ code: 'NO_SPACE' });
+    expect(readdirSync(path)).toEqual([]);
+  });
+});
+
+describe('the scheduler', () => {
+  function schedulerOf(foundMs?: number) {
+    const time = new VirtualTime();
+    time.nowMs = 1_000_000;
+    const storedAt = (savedMs: number): StoredBackup => ({ file: 'f', header: { ...header, savedMs } });
+    const calls: string[] = [];
+    const signals: AbortSignal[] = [];
+    const disk = { save: () => Promise.resolve(storedAt(time.nowMs)) };
+    const scheduler = new BackupScheduler({
+      clock: time.clock,
+      timers: time.timers,
+      report: ({ kind }) => void calls.push(kind),
+      schedule: { directory: '/backups', intervalMs: 100_000, keep: 2 },
+      directory: () => ({
+        newest: () => Promise.resolve(foundMs === undefined ? undefined : storedAt(foundMs)),
+        save: () => disk.save(),
+        prune: () => Promise.resolve(void calls.push('prune')),
+      }),
+      source: (signal) => {
+        signals.push(signal);
+        return Readable.from([]);
+      },
+    });
+    const pass = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second++) {
+        time.run(1_000);
+        await nextTick();
+      }
+    };
+    scheduler.start();
+    return { scheduler, calls, signals, disk, pass, time };
+  }
+
+  test('the age and the schedule continue from the newest backup after a restart', async () => {
+    const { scheduler, calls, pass } = schedulerOf(930_000);
+    await pass(29);
+    expect([scheduler.stats.ageMs, calls]).toEqual([99_000, []]);
+    await pass(2);
+    expect([scheduler.stats.ageMs, calls]).toEqual([1_000, ['backupSaved', 'prune']]);
+  });
+
+  test('a failed backup deletes nothing, does not reset the age, and is retried', async () => {
+    const { scheduler, calls, disk, pass } = schedulerOf(800_000);
+    const { save } = disk;
+    disk.save = () => Promise.reject(new Error('ENOSPC'));
+    await pass(2);
+    expect(calls).toEqual(['backupFailed']);
+    expect(scheduler.stats).toMatchObject({
+      ageMs: 202_000,
+      failure: 'the scheduled backup to /backups failed: ENOSPC',
+    });
+    disk.save = save;
+    await pass(5);
+    expect([calls.slice(1), scheduler.stats.failure]).toEqual([['backupSaved', 'prune'], undefined]);
+  });
+
+  test('a hung directory is reported, releases the store, gets no second attempt and does not block a stop', async () => {
+    const { scheduler, calls, signals, disk, pass } = schedulerOf();
+    disk.save = () => new Promise(() => undefined);
+    await pass(300);
+    expect([calls, signals.map(({ aborted }) => aborted)]).toEqual([['backupFailed'], [true]]);
+    expect(scheduler.stats.failure).toContain('no progress');
+    await Promise.all([scheduler.stop(), pass(2)]);
+  });
+});
+
+test('flags override the cluster file one by one, and invalid settings name the field', () => {
+  const file = join(root, 'cluster.json');
+  const load = (backup: object) => {
+    writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: '127.0.0.1:1' }], backup }));
+    return loadClusterFile(file).backup;
+  };
+  expect(backupScheduleOf({ keep: 3 }, load({ directory: 'b', keep: 9 }))).toEqual({
+    directory: join(root, 'b'),
+    intervalMs: 3_600_000,
+    keep: 3,
+  });
+  expect(backupScheduleOf()).toBeUndefined();
+  expect(() => backupScheduleOf({ keep: 3 })).toThrow('no directory');
+  expect(() => backupScheduleOf({ directory: '' })).toThrow('backup.directory must be a path');
+  expect(() => load({ keep: 0 })).toThrow('backup.keep must be a whole number from 1 to 10,000, not 0');
+  expect(() => load({ intervalMs: '1h' })).toThrow('backup.intervalMs must be a number, not a string');
+  expect(() => load({ dir: 'b' })).toThrow('the fields are directory, intervalMs, keep');
+});
