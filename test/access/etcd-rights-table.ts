@@ -25,6 +25,8 @@ const row = <Name extends MethodName>(
 
 const key = 't/key';
 const range = { key: 't/', range_end: 't0' };
+/** It leaves `key`, so that the election `t` has a leader to observe. */
+const deleted = { key: 't/x', range_end: 't/y' };
 const put = { request_put: { key, value: Buffer.from('1') } };
 const both = ['read', 'write'] as const;
 const absent = { name: 'absent', role: 'absent', user: 'absent' };
@@ -39,8 +41,8 @@ export function etcdRightsTable(leaderId: bigint): readonly EtcdRow[] {
     row('KV.Range', ['read'], { ...range, count_only: true }),
     row('KV.Put', ['write'], put.request_put),
     row('KV.Put', both, { ...put.request_put, prev_kv: true }),
-    row('KV.DeleteRange', ['write'], range),
-    row('KV.DeleteRange', both, { ...range, prev_kv: true }),
+    row('KV.DeleteRange', ['write'], deleted),
+    row('KV.DeleteRange', both, { ...deleted, prev_kv: true }),
     row('KV.Txn', ['write'], { success: [put] }),
     row('KV.Txn', ['read'], { success: [{ request_range: range }] }),
     row('KV.Txn', both, { compare: [{ key, target: 'VERSION', version: 0 }], success: [put] }),
@@ -49,7 +51,7 @@ export function etcdRightsTable(leaderId: bigint): readonly EtcdRow[] {
       success: [put],
       failure: [{ request_txn: { success: [{ request_range: range }] } }],
     }),
-    row('KV.Txn', both, { success: [{ request_delete_range: { ...range, prev_kv: true } }] }),
+    row('KV.Txn', both, { success: [{ request_delete_range: { ...deleted, prev_kv: true } }] }),
     row('KV.Compact', ['operate'], { revision: 1 }),
     row('Watch.Watch', ['read'], { create_request: range }),
     row('Lease.LeaseGrant', [], { TTL: 5 }),
@@ -62,7 +64,6 @@ export function etcdRightsTable(leaderId: bigint): readonly EtcdRow[] {
     row('Election.Campaign', both, { name: 't', lease }),
     row('Election.Proclaim', both, { leader }),
     row('Election.Resign', both, { leader }),
-    row('KV.Put', ['write'], put.request_put),
     row('Election.Leader', ['read'], { name: 't' }),
     row('Election.Observe', ['read'], { name: 't' }),
     row('Cluster.MemberList', []),

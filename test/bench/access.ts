@@ -36,6 +36,9 @@ const timeoutMs = 30_000;
 const password = 'a password for the benchmark';
 const puts: Workload = { operation: 'put', clients: 256, valueBytes: 256, distribution: 'sequential' };
 
+// The nodes inherit this, which keeps a record for each role and login off the terminal.
+process.env['KVORUM_AUDIT_FILE'] = 'audit.log';
+
 interface Side {
   readonly connections: readonly KvorumClient[];
   readonly nodes: readonly NodeProcess[];
@@ -48,7 +51,7 @@ const closers: (() => unknown)[] = [];
 
 /** Enables access control, and returns a token of the user `service`. No two of its grants can be merged. */
 async function enableAccess(endpoints: readonly string[]): Promise<string> {
-  await using setup = await connect({ endpoints, timeoutMs });
+  const setup = await connect({ endpoints, timeoutMs });
   const { access } = setup;
   const roles = Array.from({ length: Number(values.roles) }, (_, at) => `role-${at}`);
   const [benchPrefix = ''] = /^\D*/.exec(benchKey(0)) ?? [];
@@ -68,6 +71,7 @@ async function enableAccess(endpoints: readonly string[]): Promise<string> {
   await access.putUser({ name: 'admin', roles: ['root'] });
   const { token } = await access.createToken('service');
   await using admin = await connect({ endpoints, token: (await access.createToken('admin')).token });
+  await setup.close();
   await admin.access.enable();
   return token;
 }

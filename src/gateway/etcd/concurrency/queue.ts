@@ -4,6 +4,7 @@
 
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } from '../../../kv/commands.js';
+import { checkMayRead } from '../auth/caller.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { readLatest, type View } from '../kv/view.js';
@@ -46,6 +47,8 @@ export async function acquire(
   call: EtcdCall,
 ): Promise<Holder> {
   const span = queueSpanOf(name);
+  // A caller that cannot read the queue could not leave it either, and its key would block the others.
+  await checkMayRead(context, call, [span]);
   const leaseId =
     lease === 0 ? Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID) : lease;
   if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
