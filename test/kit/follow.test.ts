@@ -84,6 +84,24 @@ describe('a follower', () => {
       expect(await seen(kv)).toBe('2');
     }));
 
+  test('from now misses nothing if a restore removes its cursor', () =>
+    withNode(async (kv, cluster) => {
+      const events = log(kv, 'log/', schemas);
+      await events.publish(added(1));
+      const backup = await backupOf(kv);
+      const follower = log(cluster.client({ name: 'f' }), 'log/', schemas).follow('f', record, {
+        from: 'now',
+      });
+      errorsOf(follower);
+      await follower.started;
+      cluster.pause('f');
+      await cluster.restore(backup);
+      const { position } = await log(cluster.client(), 'log/', schemas).publish(added(2));
+      cluster.resume('f');
+      await follower.reached(position);
+      expect(await seen(kv)).toBe('2');
+    }));
+
   test('that has lost its lock cannot commit', () =>
     withNode(async (kv, cluster) => {
       const events = log(kv, 'log/', schemas);
@@ -334,6 +352,14 @@ describe('a log with keepMs', () => {
         '3',
         ['fast', 'new'],
       ]);
+    }));
+
+  test('is trimmed past a corrupt record', () =>
+    withNode(async (kv, cluster) => {
+      await kv.batch([{ putStamped: keys.events, value: 'not an event' }]);
+      await oldBus(cluster).publish(added(1));
+      await log(kv, 'bus/', schemas, { keepMs }).publish(added(2));
+      expect([await trim(kv, keys), await remaining(kv)]).toEqual(['trimmed', 1]);
     }));
 
   test('is not trimmed past a follower that started meanwhile', () =>

@@ -1,4 +1,4 @@
-// The life of a follower in one process: it registers its cursor, stands by until it may take the lock, follows,
+// The lifecycle of a follower in one process: it registers its cursor, stands by until it may take the lock, follows,
 // and starts over after any error. The lock only prevents wasted work; the cursor's compare keeps it correct.
 
 import { KvorumError } from '../../base/errors.js';
@@ -32,6 +32,8 @@ export class OpenFollower implements Follower {
   /** Settles after the first attempt to register, whatever its outcome. */
   readonly #firstAttempt: Promise<void>;
   #onStarted: () => void = () => undefined;
+  /** The revision that `from: 'now'` means. It is kept in case a restore removes the cursor. */
+  #nowRevision = Infinity;
   #isFollowing = false;
   #error: ErrorRecord | undefined;
 
@@ -163,8 +165,9 @@ export class OpenFollower implements Follower {
     await store.check(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
-      const { cursor = { kind, types: [], position: from === 'now' ? stampAfter(state.revision) : '' } } =
-        state;
+      this.#nowRevision = Math.min(this.#nowRevision, state.revision);
+      const position = from === 'now' ? stampAfter(this.#nowRevision) : '';
+      const { cursor = { kind, types: [], position } } = state;
       const all = [...new Set([...cursor.types, ...types])].sort();
       const isKnown = state.cursor !== undefined && all.length === cursor.types.length;
       isDone =

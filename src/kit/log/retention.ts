@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';
+import type { Entry } from '../../client/entry.js';
 import { pause } from '../common/backoff.js';
 import { pagesOf } from '../common/pages.js';
 import { stampAfter, stampOf } from '../common/stamps.js';
@@ -10,7 +11,7 @@ import { listCursors } from './cursors.js';
 import { parseAbout, parseEvent, type About, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
 
-const intervalMs = 60_000;
+const intervalMsMax = 60_000;
 /** The most events that one transaction deletes. */
 const trimEventsMax = 5_000;
 
@@ -18,40 +19,48 @@ const trimEventsMax = 5_000;
 const trimming = new WeakMap<Kvorum, Map<string, boolean>>();
 
 /** Trims the log in the background, until it is empty and unused or the client is closed. */
-export function startTrimming({ kv, keys, keepMs }: LogStore): void {
+export function startTrimming(store: LogStore): void {
+  const { kv, keys, keepMs } = store;
   if (keepMs === undefined) return;
   const logs = trimming.get(kv) ?? new Map<string, boolean>();
   trimming.set(kv, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
-  if (!isRunning) void keepTrimming(kv, keys, logs);
+  if (!isRunning) void keepTrimming(store, logs);
 }
 
-async function keepTrimming(kv: Kvorum, keys: LogKeys, logs: Map<string, boolean>): Promise<void> {
-  while (await pause(kv.clock, intervalMs * (0.5 + kv.clock.random() / 2))) {
+async function keepTrimming(store: LogStore, logs: Map<string, boolean>): Promise<void> {
+  const { kv, keys, keepMs = Infinity } = store;
+  while (await pause(kv.clock, Math.min(keepMs, intervalMsMax) * (0.5 + kv.clock.random() / 2))) {
     logs.set(keys.prefix, false);
     try {
       let outcome = await trim(kv, keys);
       while (outcome === 'trimmed') outcome = await trim(kv, keys);
+      // A restore can remove `about` while publishers go on, and they check it only once.
+      if (outcome === 'unconfigured') await store.create();
       if (outcome === 'empty' && logs.get(keys.prefix) === false) break;
     } catch (error) {
-      // A follower may have no right to write the log. Its publishers trim it then.
+      // A follower may lack write permission on the log, which leaves trimming to the publishers.
       if (KvorumError.is(error, 'DENIED')) break;
     }
   }
   logs.delete(keys.prefix);
 }
 
-/** Deletes one part of the events that are old enough and that every follower has passed. */
-export async function trim(kv: Kvorum, keys: LogKeys): Promise<'trimmed' | 'waiting' | 'empty'> {
+/** `unconfigured`: the log has events but no `about` key. */
+type TrimOutcome = 'trimmed' | 'waiting' | 'empty' | 'unconfigured';
+
+/** Deletes one batch of the events that are old enough and that every follower has passed. */
+export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   const { entry, revision } = await kv.getWithRevision(keys.about);
   const about = entry && parseAbout(entry);
-  if (entry === undefined || about?.keepMs === undefined) return 'empty';
-  const oldMs = kv.clock.wallMs() - about.keepMs;
-  const range = keys.eventsAfter(about.floor);
+  const range = keys.eventsAfter(about?.floor ?? '');
   const [oldest] = await kv.range({ ...range, limit: 1 }).all();
   if (oldest === undefined) return 'empty';
-  if (parseEvent(oldest).header.timeMs > oldMs) return 'waiting';
+  if (entry === undefined) return 'unconfigured';
+  if (about?.keepMs === undefined) return 'empty';
+  const oldMs = kv.clock.wallMs() - about.keepMs;
+  if ((timeOf(oldest) ?? -Infinity) > oldMs) return 'waiting';
   let bound = stampAfter(revision);
   for (const { kind, position } of (await listCursors(kv, keys)).values()) {
     if (kind !== 'forgotten' && position < bound) bound = position;
@@ -78,16 +87,26 @@ async function lastOlderThan(
   let count = 0;
   for await (const page of pagesOf(kv, range)) {
     for (const entry of page) {
-      if (parseEvent(entry).header.timeMs > oldMs || count++ === trimEventsMax) return last;
-      last = stampOf(entry.keyText);
+      const timeMs = timeOf(entry);
+      if ((timeMs ?? -Infinity) > oldMs || count++ === trimEventsMax) return last;
+      if (timeMs !== undefined) last = stampOf(entry.keyText);
     }
   }
   return last;
 }
 
+/** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
+function timeOf(entry: Entry): number | undefined {
+  try {
+    return parseEvent(entry).header.timeMs;
+  } catch {
+    return undefined;
+  }
+}
+
 /**
- * Makes a trim fail that listed the cursors before a new one was created, by rewriting the key that it compares.
- * A follower without the right to do so risks COMPACTED instead.
+ * Rewrites the key that trims compare, so that a trim fails if it listed the cursors before this follower's was
+ * created. A follower without write permission on that key may fail with COMPACTED instead.
  */
 export async function fenceTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
   try {

@@ -23,7 +23,7 @@ export class LogStore {
     this.keepMs = keepMs;
   }
 
-  /** Verifies `keepMs` and the newest position. It only reads, since a follower may have no other right. */
+  /** Verifies `keepMs` and the newest position. It only reads, because a follower may lack write permission. */
   async check(signal?: AbortSignal): Promise<About | undefined> {
     const { kv, keys } = this;
     const entry = await kv.get(keys.about, { signal });
@@ -52,7 +52,7 @@ export class LogStore {
    * receives what is published right after the call of `follow`.
    */
   writable(): Promise<unknown> {
-    this.#writable ??= this.#create().catch((error: unknown) => {
+    this.#writable ??= this.create().catch((error: unknown) => {
       this.#writable = undefined;
       // Only the log's settings may have been written, not the caller's event.
       if (!KvorumError.is(error) || error.outcome === 'none') throw error;
@@ -69,7 +69,8 @@ export class LogStore {
     void attempt.then(() => this.#registering.delete(attempt));
   }
 
-  async #create(): Promise<void> {
+  /** Writes the log's `about` key unless it exists. */
+  async create(): Promise<void> {
     const { kv, keys, keepMs } = this;
     while ((await this.check()) === undefined) {
       const create = {

@@ -21,6 +21,9 @@ import {
 } from './records.js';
 import type { Queue } from './settings.js';
 
+/** A longer journal is deleted as a range. That costs a scan, but its keys might not fit into one transaction. */
+const singleDeletesMax = 64;
+
 /** What a worker learns from the transaction that claims a task. */
 export interface Claimed {
   /** Its `attempt` counts this claim; the other fields are as they were in the queue. */
@@ -163,7 +166,10 @@ export class Claim {
   }
 
   #journalDeletes(): Step[] {
-    return this.journal.map((_, at) => ({ delete: this.#queue.layout.journalEntry(this.ticket.id, at) }));
+    const { layout } = this.#queue;
+    const { id } = this.ticket;
+    if (this.journal.length > singleDeletesMax) return [{ delete: { prefix: layout.journalOf(id) } }];
+    return this.journal.map((_, at) => ({ delete: layout.journalEntry(id, at) }));
   }
 
   async #leave(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {

@@ -115,16 +115,17 @@ export class Lanes {
       throw error;
     });
     lane.mayHaveMore ||= entries.length === pageSize;
+    // A foreign key may sort after stamps that are still to come, so the cursor stops at the last real entry.
+    let last = entries.length === pageSize ? entries.at(-1)?.keyText : undefined;
     for (const entry of entries) {
       const key = entry.keyText;
       try {
         lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket: parseTicket(entry), lane });
+        last = key;
       } catch (error) {
         this.#report(error);
       }
-      // A foreign key may sort after stamps that are still to come, so the cursor passes it only to reach the
-      // next page.
-      if (lane.buffer.at(-1)?.key === key || entries.length === pageSize) lane.from = `${key}\0`;
     }
+    if (last !== undefined) lane.from = `${last}\0`;
   }
 }

@@ -1,4 +1,4 @@
-// One life of a worker: a lease, the key w/<id> under it, and the loops that run while both exist. A worker
+// One session of a worker: a lease, the key w/<id> under it, and the loops that run while both exist. A worker
 // that loses its lease, or is unsure which tasks it has claimed, starts a new session with a new id.
 
 import { KvorumError } from '../../base/errors.js';
@@ -39,8 +39,9 @@ export class Session {
   /** The first worker by id moves delayed tasks and sweeps. Two at once would only waste work. */
   #isFirst = false;
   #needsRecovery = false;
-  #needsCancels = false;
-  #isWatching = false;
+  /** How often the queue's watch has started. Before each start it may have missed a cancellation request. */
+  #gaps = 0;
+  #gapsChecked = 0;
 
   constructor(host: ExecutionHost, slots: Slots, lease: Lease) {
     const { queue, report } = host;
@@ -120,7 +121,7 @@ export class Session {
     void this.#repeat(members, () => this.#updateMembers());
     void this.#repeat(schedule, () => (this.#isFirst ? this.#scheduler.moveDue() : undefined));
     void this.#repeat(sweep, () => (this.#isFirst ? sweeper.sweep() : undefined));
-    return this.#repeat(claim, () => (this.#isWatching ? this.#claimNext() : undefined));
+    return this.#repeat(claim, () => (this.#gaps > 0 ? this.#claimNext() : undefined));
   }
 
   async #repeat(wakeup: Wakeup, job: Job): Promise<void> {
@@ -140,8 +141,7 @@ export class Session {
   }
 
   #onQueueGap(): void {
-    this.#isWatching = true;
-    this.#needsCancels = true;
+    this.#gaps++;
     this.#claimer.lanes.noteAdded();
     this.#scheduler.noteAdded();
     this.#wakeups.claim.notify();
@@ -176,13 +176,14 @@ export class Session {
 
   async #claimNext(): Promise<number | undefined> {
     const { kv, layout } = this.#host.queue;
-    if (this.#needsCancels && this.#slots.active.size > 0) {
+    const gaps = this.#gaps;
+    if (this.#gapsChecked < gaps && this.#slots.active.size > 0) {
       const requests = await kv.range({ prefix: layout.cancels, keysOnly: true }).all();
       for (const { keyText, modRevision } of requests) {
         this.#onCancel(keyText.slice(layout.cancels.length), modRevision);
       }
     }
-    this.#needsCancels = false;
+    this.#gapsChecked = gaps;
     return this.#claimer.claimNext();
   }
 

@@ -2,6 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { Fatal, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
+import { Layout } from '../../../src/kit/task/layout.js';
+import { toReady } from '../../../src/kit/task/moves.js';
 import { boom, never, setUp } from './fixture.js';
 
 /** A saga of the steps a, b and c. `act` is called in each function, with a line such as `undo b`. */
@@ -156,6 +158,31 @@ describe('a saga', () => {
       expect((await f.keys()).filter((key) => !/^[tx]\//.test(key))).toEqual([]);
     },
   );
+
+  test('ends although the keys of its journal exceed the size of a transaction', async () => {
+    await using f = await setUp();
+    const id = 'x'.repeat(1_024);
+    const layout = new Layout('jobs/');
+    const entries = Array.from({ length: 2_001 }, (_, at) => {
+      const step = at % 1_001;
+      const kind = at === 1_000 ? 'decision' : at < 1_000 ? 'run' : 'confirm';
+      return {
+        put: layout.journalEntry(id, at),
+        value: JSON.stringify({ kind, step, name: 'a', attempt: 1 }),
+      };
+    });
+    // The state after the last confirm, which would take long to reach step by step.
+    for (const part of [entries.slice(0, 1_000), entries.slice(1_000)]) await f.kv.batch(part);
+    await f.kv.batch([
+      { put: layout.records + id, value: '{"hash":"","createdMs":0,"decision":"confirm"}\n"x"' },
+      toReady(layout, { id, isResumed: true }),
+    ]);
+    f.jobs.work(async (_, { step }) => {
+      for (let n = 0; n < 1_000; n++) await step('a', { run: () => boom(), confirm: () => boom() });
+    });
+    await f.jobs.handle(id).result({ timeoutMs: 5_000 });
+    expect([await f.kv.count({ prefix: 'jobs/j/' }), f.errors]).toEqual([0, []]);
+  });
 
   const run = (): void => undefined;
   test.each<[string, (context: TaskContext) => unknown]>([

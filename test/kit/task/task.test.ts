@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, TaskError } from '../../../src/kit/index.js';
+import { Layout } from '../../../src/kit/task/layout.js';
 import { boom, Gate, never, setUp } from './fixture.js';
 
 describe('a task', () => {
@@ -279,6 +280,20 @@ describe('bad input', () => {
       'number 1 INVALID_VALUE',
       'writes 1 TOO_LARGE',
     ]);
+  });
+
+  test('in a lane does not hide later tasks, even at the end of a full page', async () => {
+    await using f = await setUp();
+    const layout = new Layout('jobs/');
+    const lane = layout.laneOf({ id: 'last' });
+    const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter(
+      (id) => layout.laneOf({ id }) === lane,
+    );
+    await f.kv.transact((tx) => Promise.all(ids.slice(0, 63).map((id) => f.jobs.in(tx).start('x', { id }))));
+    await f.kv.put(`${lane}junk`, '?');
+    f.jobs.work((input) => input, { parallel: 64 });
+    await f.jobs.handle(ids[62] ?? '').result();
+    expect(await (await f.jobs.start('y', { id: 'last' })).result({ timeoutMs: 2_000 })).toBe('y');
   });
 
   test('of a newer version waits for a newer worker, which upgrades older input', async () => {
