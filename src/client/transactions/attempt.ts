@@ -122,6 +122,7 @@ export class Attempt implements TransactionScope {
         operations: buffer.operations + this.keysRead.size + this.spansRead.length,
         bytes: buffer.bytes,
         expectations: buffer.expectations.length,
+        reads: this.keysRead.size + this.spansRead.length,
       }),
       hasWritten: (key) => buffer.writes.has(check.keyOf(key)),
       waitFor: (condition) => {
@@ -414,14 +415,22 @@ export class Attempt implements TransactionScope {
   }
 }
 
+const nextTicks = new WeakMap<ClientEngine, Promise<void>>();
+
+/** Attempts that return in the same tick share one wait, so they also continue together. */
 function nextTick(engine: ClientEngine): Promise<void> {
-  return new Promise((resolve) => {
-    engine.beginWait();
-    engine.defer(() => {
-      engine.endWait();
-      resolve();
+  const tick =
+    nextTicks.get(engine) ??
+    new Promise((resolve) => {
+      engine.beginWait();
+      engine.defer(() => {
+        nextTicks.delete(engine);
+        engine.endWait();
+        resolve();
+      });
     });
-  });
+  nextTicks.set(engine, tick);
+  return tick;
 }
 
 function never(): Promise<never> {

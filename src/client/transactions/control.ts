@@ -21,6 +21,8 @@ export interface ScopeSize {
   readonly operations: number;
   readonly bytes: number;
   readonly expectations: number;
+  /** The keys and ranges that were read. */
+  readonly reads: number;
 }
 
 export interface ScopeControl {
