@@ -25,6 +25,9 @@ import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
 import { decodeVersion, toRecord, verified } from './records/version-record.js';
 
+/** With keys of the largest size, this is 2 MiB. */
+const absentKeysMax = 512;
+
 /** Identifies an open fetch. It is released once the fetched records have been merged. */
 export type Hold = number;
 
@@ -61,12 +64,19 @@ export class Memtables {
   private nextHold: Hold = 1;
   private readonly keys: KeyCache;
   private readonly prefixes: PrefixCache;
+  /**
+   * Keys that were recently found to have neither a record nor a tombstone. A transaction looks up a new key
+   * both to plan and to write it, and each miss costs two store reads.
+   */
+  private readonly absent = new Set<ByteString>();
+  private readonly absentMax: number;
 
   /** `cacheBytesMax` is the memory budget for cached keys and values. */
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.store = store;
     this.keys = new KeyCache(cacheBytesMax);
     this.prefixes = new PrefixCache(cacheBytesMax);
+    this.absentMax = cacheBytesMax === 0 ? 0 : absentKeysMax;
   }
 
   get active(): Memtable {
@@ -90,6 +100,7 @@ export class Memtables {
   /** Adds a version or a tombstone to the active memtable. */
   add(version: Version): void {
     this.activeMemtable.add(version);
+    this.absent.delete(version.key);
     this.keys.set(version.key, version);
     this.prefixes.onWrite(version.key, !version.deleted);
   }
@@ -142,8 +153,13 @@ export class Memtables {
   head(key: ByteString): Head | undefined {
     const cached = this.keys.get(key);
     if (cached !== undefined) return cached;
+    if (this.absent.has(key)) return undefined;
     const head = this.headInMemory(key) ?? this.headInStore(key);
     if (head !== undefined) this.keys.set(key, head);
+    else if (this.absentMax > 0) {
+      if (this.absent.size === this.absentMax) this.absent.clear();
+      this.absent.add(key);
+    }
     return head;
   }
 

@@ -11,13 +11,13 @@ import { RevisionTimeTable } from '../../src/kv/tables/revision-times.js';
 import { FakeStore } from './fake-store.js';
 import { bytes } from './helpers.js';
 
-function begun(): {
+function begun(cacheBytesMax = 0): {
   layers: Memtables;
   change: WriteTxn;
   effects: Hash64;
   run: Parameters<WriteTxn['begin']>[0];
 } {
-  const layers = new Memtables(new FakeStore(), 0);
+  const layers = new Memtables(new FakeStore(), cacheBytesMax);
   const change = new WriteTxn(layers, { moments: new RevisionTimeTable(), leases: new LeaseTable() }, 1);
   const effects = new Hash64();
   const run = { effects, formatLevel: 1, clusterTimeMs: 0, wallTimeMs: 0 };
@@ -26,6 +26,14 @@ function begun(): {
 }
 
 describe('a write transaction', () => {
+  it('writes keys that were looked up while they were absent', () => {
+    // The key cache is too small for the keys, so that it cannot hide a stale miss.
+    const { layers, change } = begun(1_000);
+    const keys = Array.from({ length: 100 }, (_, at) => `key${at}`);
+    for (const key of keys) change.put(key, bytes('1'), layers.head(key), 0);
+    expect(keys.map((key) => layers.head(key)?.version)).toEqual(keys.map(() => 1));
+  });
+
   it('allocates its revision on the first write and numbers writes from 0', () => {
     const { layers, change, run } = begun();
     expect(change.result('OK', 0)).toEqual({ code: 'OK', revision: 0, count: 0 });
