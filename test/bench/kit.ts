@@ -8,13 +8,14 @@
 // and the ratios to them. It installs their packages outside the repository and needs PostgreSQL and Redis;
 // POSTGRES_BIN and REDIS_BIN name the directories of programs that are not on PATH.
 //
-// --long runs that many tasks through one queue while ended ones are swept. It reports the rate of each block,
-// and the keys and disk space that remain once all are swept and history is compacted.
+// --long runs that many tasks through one queue while ended ones are swept. After each block it reports the
+// rate, the CPU time per task, the records that are not swept yet and the disk use of one node. At the end it
+// reports the keys and disk space that remain once all are swept and history is compacted.
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { CpuMeter } from '../../src/cli/bench/processes.js';
+import { CpuMeter, type NodeProcess } from '../../src/cli/bench/processes.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import type { Kvorum } from '../../src/client/index.js';
@@ -83,12 +84,20 @@ async function compare(loads: readonly KitLoad[]): Promise<void> {
     const [perSecond, cpuUs, own] = [of(name, 'perSecond'), of(name, 'cpuUs'), counterparts[name]];
     const ratios =
       own === undefined
-        ? [(of('put', 'perSecond') / perSecond).toFixed(2), (cpuUs / of('put', 'cpuUs')).toFixed(2), '']
-        : ['', '', (of(own, 'perSecond') / perSecond).toFixed(2)];
+        ? [(of('put', 'perSecond') / perSecond).toFixed(2), (cpuUs / of('put', 'cpuUs')).toFixed(2), '', '']
+        : ['', '', (of(own, 'perSecond') / perSecond).toFixed(2), (cpuUs / of(own, 'cpuUs')).toFixed(2)];
     return [name, perSecond.toFixed(0), cpuUs.toFixed(0), ...ratios];
   });
-  const head = ['', 'per second', 'CPU µs', 'puts by rate', 'puts by CPU', 'rate of kvorum / this'];
-  console.log(alignColumns([head, ...rows], [1, 2, 3, 4, 5]).join('\n'));
+  const head = [
+    '',
+    'per second',
+    'CPU µs',
+    'puts by rate',
+    'puts by CPU',
+    'rate of kvorum / this',
+    'CPU of this / kvorum',
+  ];
+  console.log(alignColumns([head, ...rows], [1, 2, 3, 4, 5, 6]).join('\n'));
 }
 
 function bytesIn(path: string): number {
@@ -106,20 +115,32 @@ function describeSpace(dataDirectory: string): string {
     .join(', ');
 }
 
-async function runLong(kv: Kvorum, total: number, dataDirectory: string): Promise<void> {
+async function runLong(
+  kv: Kvorum,
+  nodes: readonly NodeProcess[],
+  total: number,
+  dataDirectory: string,
+): Promise<void> {
   // `keepMs` is below the public minimum, so that the rate includes sweeping.
   const settings = { ...retrySettingsOf({}), keepMs: 5_000 };
   const jobs = new OpenTask(kv, 'long/', { input: formatOf(Payload, 'input'), output: schemaless }, settings);
   let ticks = countdown(0);
   const worker = jobs.work(() => ticks.tick(), { parallel: inFlight });
+  const load: KitLoad = {
+    name: 'task',
+    processes: () => nodes,
+    async run(count) {
+      ticks = countdown(count);
+      await repeat(count, () => jobs.start(payload));
+      await ticks.done;
+    },
+  };
   for (let done = 0; done < total; done += block) {
-    const [tasks, startMs] = [Math.min(block, total - done), performance.now()];
-    ticks = countdown(tasks);
-    await repeat(tasks, () => jobs.start(payload));
-    await ticks.done;
-    const perSecond = ((1_000 * tasks) / (performance.now() - startMs)).toFixed(0);
+    const tasks = Math.min(block, total - done);
+    const { perSecond, cpuUs } = await measure(load, tasks);
+    const records = await kv.count({ prefix: 'long/t/' });
     console.log(
-      `${done + tasks} tasks: ${perSecond} per second; one node has ${describeSpace(dataDirectory)}`,
+      `${done + tasks} tasks: ${perSecond.toFixed(0)} per second, ${cpuUs.toFixed(0)} CPU µs per task, ${records} records not swept; one node has ${describeSpace(dataDirectory)}`,
     );
   }
   while ((await kv.count({ prefix: 'long/t/' })) > 0) await kv.clock.sleep(2_000);
@@ -140,18 +161,16 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 }
 try {
   const { cluster, client } = await startCluster();
+  const nodes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
   if (values.long === undefined) {
-    const loads = kvorumLoads(
-      client,
-      cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 })),
-    );
+    const loads = kvorumLoads(client, nodes);
     const postgres = peers.some((name) => name !== 'bullmq') ? await startPostgres() : undefined;
     if (postgres !== undefined && peers.includes('pg-boss')) loads.push(await pgBossLoad(postgres));
     if (postgres !== undefined && peers.includes('dbos')) loads.push(await dbosLoad(postgres));
     if (peers.includes('bullmq')) loads.push(await bullMqLoad());
     await compare(loads);
   } else {
-    await runLong(client, size(values.long), cluster.nodes[0]?.dataDirectory ?? '');
+    await runLong(client, nodes, size(values.long), cluster.nodes[0]?.dataDirectory ?? '');
   }
 } finally {
   await cleanUpAll();
