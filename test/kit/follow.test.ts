@@ -17,6 +17,7 @@ import {
   fresh,
   Gate,
   schemas,
+  shortLivedBus,
   textOf,
   valuesBelow,
   withNode,
@@ -73,6 +74,21 @@ describe('a follower', () => {
         attempt: 1,
         event: { id, position, stream: undefined },
       });
+    }));
+
+  test('reads the next page during a batch, and drops it if the batch ends early', () =>
+    withNode(async (kv) => {
+      const events = log(kv, 'log/', schemas);
+      const position = await fill(events, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10);
+      const handlers: Handlers = {
+        Added(event, context) {
+          // An expectation ends the batch before this event.
+          if (event.data.n === 5) context.tx.expect({ key: 'missing', exists: false });
+          record.Added?.(event, context);
+        },
+      };
+      await events.follow('f', handlers, { batch: 3 }).reached(position, soon);
+      expect(await seen(kv)).toBe('1 2 3 4 5 6 7 8 9 10');
     }));
 
   test('from now sees what is published right after it was created', () =>
@@ -352,6 +368,18 @@ describe('a log with keepMs', () => {
         '3',
         ['fast', 'new'],
       ]);
+    }));
+
+  test('is still trimmed after a restore to before its creation', () =>
+    withNode(async (kv, cluster) => {
+      await kv.put('other', '');
+      const backup = await backupOf(kv);
+      const bus = shortLivedBus(kv);
+      await bus.publish(added(1));
+      await cluster.restore(backup);
+      await cluster.advance(2_000);
+      await bus.publish(added(2));
+      await cluster.waitFor(async () => (await remaining(kv)) === 0, soon);
     }));
 
   test('is trimmed past a corrupt record', () =>

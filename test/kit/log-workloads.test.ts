@@ -1,17 +1,24 @@
-// Logs, followers, `on`, migrations and services under seeded faults. Handlers run again and again here, and every
-// effect must still count once and in order. KVORUM_KIT_SEEDS sets the number of seeds.
+// Logs, followers, `on`, retention, migrations and services under seeded faults. Handlers run repeatedly here, and
+// every effect must still count once and in order. KVORUM_KIT_SEEDS sets the number of seeds.
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
-import { log, migrate, service, type Migration } from '../../src/kit/index.js';
+import {
+  log,
+  migrate,
+  service,
+  type EventHandlers,
+  type Follower,
+  type Migration,
+} from '../../src/kit/index.js';
 import { listEvents, listFollowers, type StoredEvent } from '../../src/kit/log/inspect.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { iterations } from '../iterations.js';
 import { watchUnhandled } from '../sim/test-cluster-fixture.js';
 import { injectFaults, kitSeeds } from './faults.js';
-import { added, collect, errorsOf, schemas, textOf, valuesBelow } from './log-fixture.js';
+import { added, collect, errorsOf, schemas, shortLivedBus, textOf, valuesBelow } from './log-fixture.js';
 
 watchUnhandled();
 
@@ -25,7 +32,7 @@ const victim = (cluster: TestCluster, name: string): Kvorum => cluster.client({ 
 const numberOf = ({ body }: StoredEvent): number =>
   (JSON.parse(Buffer.from(body).toString()) as { n: number }).n;
 
-/** Writes events with distinct numbers in all ways, and records what it was told about each. */
+/** Writes events with distinct numbers in all ways, and records the outcome of each call. */
 class Writers {
   isRunning = true;
   /** The position of each number that was acknowledged since the last restore, where the call returns one. */
@@ -72,7 +79,7 @@ class Writers {
 
 /** Runs a follower and `on` handlers that are slow, read before they write, and sometimes fail. */
 function startConsumers(kv: Kvorum, random: Prng, onRun: () => void): void {
-  const [events, derived] = [log(kv, 'log/', schemas), log(kv, 'derived/', schemas)];
+  const [events, bus] = [log(kv, 'log/', schemas), shortLivedBus(kv)];
   const work = async (): Promise<void> => {
     onRun();
     await kv.clock.sleep(random.chance(0.02) ? 700 : random.integer(0, 80));
@@ -82,7 +89,7 @@ function startConsumers(kv: Kvorum, random: Prng, onRun: () => void): void {
     'projection',
     {
       async Added({ data }, { tx }) {
-        derived.in(tx).publish(added(data.n));
+        bus.in(tx).publish(added(data.n));
         if (data.n % 3 === 0) tx.put('sum', String(Number((await tx.get('sum'))?.text() ?? 0) + data.n));
         else tx.increment('sum', data.n);
         await work();
@@ -103,10 +110,23 @@ function startConsumers(kv: Kvorum, random: Prng, onRun: () => void): void {
   for (const running of [follower, handlers]) errorsOf(running);
 }
 
+/** Copies the numbers on the bus to `<name>/`. Retention must delete none that it has not copied. */
+function copyBus(kv: Kvorum, name: string): Follower {
+  const handlers: EventHandlers<typeof schemas> = {
+    Added: ({ data }, { tx }) => tx.putStamped(`${name}/`, String(data.n)),
+  };
+  const follower = shortLivedBus(kv).follow(name, handlers, { ttlMs, batch: 2 });
+  errorsOf(follower);
+  return follower;
+}
+
 describe.for(seeds)('seed %i', (seed) => {
-  test('every event is stored once, and handled once and in order', async () => {
+  test('every event is stored once, handled once and in order, and trimmed only afterwards', async () => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client({ name: 'checker', ...settled });
+    const copier = victim(cluster, 'copier');
+    await copyBus(copier, 'early').started;
+    const late = cluster.advance(new Prng(seed).integer(4_000, 16_000)).then(() => copyBus(copier, 'late'));
     const writers = new Writers();
     const writing = ['w1', 'w2'].map((name, at) =>
       writers.run(victim(cluster, name), new Prng(seed * 4 + at)),
@@ -116,23 +136,23 @@ describe.for(seeds)('seed %i', (seed) => {
       startConsumers(victim(cluster, name), new Prng(seed * 4 + 2 + at), () => runs++);
     }
     await injectFaults(cluster, {
-      victims: ['w1', 'w2', 'f1', 'f2'],
+      victims: ['w1', 'w2', 'f1', 'f2', 'copier'],
       faultMsMax,
       onRestore: () => writers.restored(),
     });
     await cluster.advance(3_000);
     writers.isRunning = false;
-    await Promise.all(writing);
+    await Promise.all([...writing, late]);
     const isDone = async (): Promise<boolean> => {
       await cluster.advance(500);
       const lags = (await listFollowers(kv, 'log/')).map(({ lag }) => lag);
       return (
         lags.join() === '0,0' &&
+        (await kv.count({ prefix: 'bus/e/' })) === 0 &&
         (await kv.count({ prefix: 'handled/' })) >= (await kv.count({ prefix: 'log/e/' }))
       );
     };
     await cluster.waitFor(isDone, settled);
-    await cluster.advance(2 * ttlMs);
 
     const stored = await collect(listEvents(kv, 'log/'));
     const numbers = stored.map(numberOf);
@@ -143,7 +163,11 @@ describe.for(seeds)('seed %i', (seed) => {
     expect(writers.refused.filter((n) => positions.has(n))).toEqual([]);
     expect((await valuesBelow(kv, 'outbox/')).filter((n) => !positions.has(Number(n)))).toEqual([]);
 
-    expect((await collect(listEvents(kv, 'derived/'))).map(numberOf)).toEqual(numbers);
+    expect((await valuesBelow(kv, 'early/')).map(Number)).toEqual(numbers);
+    // The late follower begins with what was not trimmed yet, and must miss nothing from there on.
+    const copiedLate = (await valuesBelow(kv, 'late/')).map(Number);
+    expect(copiedLate).toEqual(numbers.slice(numbers.length - copiedLate.length));
+    expect((await (await late).status()).state).not.toBe('closed');
     expect(await textOf(kv, 'sum')).toBe(String(numbers.reduce((sum, n) => sum + n, 0)));
     for (const stream of streams) {
       const own = stored.filter((event) => event.stream === stream);

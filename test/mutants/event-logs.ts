@@ -286,4 +286,19 @@ export const eventLogMutants: readonly Mutant[] = [
     test: { file: scope, name: 'putStamped reports the keys that it created, whatever steps precede it' },
     edits: [{ file: 'kv/reading/transactions.ts', find: '1 : (result?.count ?? 0)', replace: '1 : 0' }],
   },
+  {
+    id: 'KL28',
+    name: 'a page that was read ahead is used although the batch before it ended early',
+    test: { file: follow, name: 'reads the next page during a batch, and drops it if the batch ends early' },
+    edits: [{ file: 'kit/log/term.ts', find: ' || outcome.cursor.position !== end', replace: '' }],
+  },
+  {
+    id: 'KL29',
+    name: 'a key stays cached as absent after it was written',
+    test: {
+      file: 'test/kv/write-txn.test.ts',
+      name: 'writes keys that were looked up while they were absent',
+    },
+    edits: [{ file: 'kv/memtables.ts', find: 'this.absent.delete(version.key);', replace: '' }],
+  },
 ];

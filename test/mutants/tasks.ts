@@ -152,4 +152,10 @@ export const taskMutants: readonly Mutant[] = [
     ['races', 'applies concurrent calls with one id once, and gives each the same result'],
     ['once', 'await tx.get(layout.records + id);', 'await kv.get(layout.records + id);'],
   ),
+  mutant(
+    'KT24',
+    'a task frees its slot although its handler may run again',
+    ['task', 'keeps its slot during a commit that can conflict'],
+    ['execution', '!canConflict && claim.ticket.key', 'claim.ticket.key'],
+  ),
 ];

@@ -17,8 +17,20 @@ export function deriveIdsFrom(tx: TransactionScope, parentId: string): void {
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
   const source = tx === undefined ? undefined : sources.get(tx);
-  if (source === undefined) return toHex(kv.clock.randomBytes(16));
-  return digest(`${source.parentId}\0${source.count++}`);
+  return source === undefined ? randomId(kv.clock) : digest(`${source.parentId}\0${source.count++}`);
+}
+
+/** Ids are drawn in bulk, because each call for random bytes has a fixed cost of several microseconds. */
+const spareIds = new WeakMap<Kvorum['clock'], string[]>();
+const idsPerDraw = 64;
+
+function randomId(clock: Kvorum['clock']): string {
+  const spare = spareIds.get(clock)?.pop();
+  if (spare !== undefined) return spare;
+  const digits = toHex(clock.randomBytes(16 * idsPerDraw));
+  const rest = Array.from({ length: idsPerDraw - 1 }, (_, at) => digits.slice(32 * at, 32 * (at + 1)));
+  spareIds.set(clock, rest);
+  return digits.slice(-32);
 }
 
 /** A hash of a value that does not depend on the order of its fields. Throws INVALID_ARGUMENT. */

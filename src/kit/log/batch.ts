@@ -36,11 +36,16 @@ interface Failure {
 }
 
 /**
- * `moved`: the cursor was written, with `failure` as its blocking event if there is one. `retry`: nothing was
- * written, and the next batch should have at most `size` events.
+ * `moved`: the cursor was written, with `failure` as its blocking event if there is one. `revision` is that
+ * of the commit, if it covered events. `retry`: nothing was written, and the next batch should have at most `size` events.
  */
 export type BatchOutcome =
-  | { readonly kind: 'moved'; readonly cursor: Cursor; readonly failure: Failure | undefined }
+  | {
+      readonly kind: 'moved';
+      readonly cursor: Cursor;
+      readonly failure: Failure | undefined;
+      readonly revision?: number;
+    }
   | { readonly kind: 'retry'; readonly size: number };
 
 /** The cursor after `event` has failed. */
@@ -91,7 +96,7 @@ export class Batch {
     if (this.#count === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
     try {
       if (flush !== undefined && this.#scopes.size > 0)
-        await this.#limited('flush', (ended) => flush({ signal: ended }));
+        await this.#limited('flush', (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
       return this.#count > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
@@ -135,8 +140,16 @@ export class Batch {
     const [tx, id] = [new HandlerScope(shared), this.#work.idPrefix + eventId];
     deriveIdsFrom(tx, id);
     try {
-      await this.#limited('the handler', (signal) =>
-        this.#work.handle(record, position, { tx, id, attempt, signal }),
+      await this.#limited('the handler', (controller) =>
+        this.#work.handle(record, position, {
+          tx,
+          id,
+          attempt,
+          // Node creates a signal on first use, at a cost that exceeds that of a typical handler.
+          get signal() {
+            return controller.signal;
+          },
+        }),
       );
     } catch (error) {
       await tx.close(false);
@@ -148,11 +161,11 @@ export class Batch {
   }
 
   /** Runs `fn`, and stops waiting for it at the time limit or when the follower stops. */
-  async #limited(what: string, fn: (signal: AbortSignal) => unknown): Promise<void> {
+  async #limited(what: string, fn: (controller: AbortController) => unknown): Promise<void> {
     const { kv, timeoutMs } = this.#work;
     this.#signal.throwIfAborted();
     const controller = new AbortController();
-    const result = fn(controller.signal);
+    const result = fn(controller);
     if (typeof (result as { then?: unknown } | null | undefined)?.then !== 'function') return;
     let fail: (error: unknown) => void = () => undefined;
     const ended = new Promise<never>((_, reject) => {
@@ -191,7 +204,7 @@ export class Batch {
         () => commit(cursorMove(this.#state, cursor)),
         this.#signal,
       );
-      if (response.succeeded) return { kind: 'moved', cursor, failure };
+      if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
       if (!response.unmet) return this.#halved();
     } catch (error) {
       return this.#rejected(error);

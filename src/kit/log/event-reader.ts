@@ -27,6 +27,12 @@ export interface Page {
   readonly events: readonly PageEvent[];
 }
 
+export interface PageAhead {
+  /** The cursor's `modRevision` when the events were read. */
+  readonly cursorRevision: number;
+  readonly events: readonly PageEvent[];
+}
+
 export class EventReader {
   readonly #store: LogStore;
   readonly #name: string;
@@ -61,6 +67,26 @@ export class EventReader {
         if (!KvorumError.is(error, 'TOO_LARGE') || count === 1) throw error;
         this.#fitting = Math.floor(count / 2);
       }
+    }
+  }
+
+  /**
+   * Reads the events after `position` while the cursor is still before it. Returns `undefined` instead of failing,
+   * because `read` then reports the error.
+   */
+  async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PageAhead | undefined> {
+    const { kv, keys } = this.#store;
+    const range = { ...keys.eventsAfter(position), limit };
+    const steps = [{ get: keys.cursor(this.#name) }, { get: keys.about }, { range }];
+    try {
+      const { results, revision } = await kv.txn({ success: steps }, { signal });
+      const [cursor, about] = results.map(({ entry }) => entry);
+      if (cursor === undefined || (about !== undefined && parseAbout(about).floor > position))
+        return undefined;
+      const events = await this.#eventsOf(results[2]?.entries ?? [], revision, signal);
+      return { cursorRevision: cursor.modRevision, events };
+    } catch {
+      return undefined;
     }
   }
 

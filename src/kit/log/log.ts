@@ -1,4 +1,4 @@
-// `log`: validates the arguments of each method and hands over to the part that implements it.
+// `log`: validates the arguments of each method and delegates to the module that implements it.
 
 import type { Kvorum } from '../../client/api.js';
 import { timeoutOf } from '../../client/arguments.js';
@@ -51,9 +51,14 @@ export function log<Schemas extends EventSchemas>(
   const keys = new LogKeys(checkPrefix(prefix));
   const { codec, keepMs } = checkOptions(options, 'log', ['codec', 'keepMs']);
   const formats = new EventFormats(prefix, schemas, codec);
-  const store = new LogStore(kv, keys, formats, keepMs === undefined ? undefined : checkKeepMs(keepMs));
+  return logOf(new LogStore(kv, keys, formats, keepMs === undefined ? undefined : checkKeepMs(keepMs)));
+}
+
+/** Binds the methods of a log to validated settings. */
+export function logOf<Schemas extends EventSchemas>(store: LogStore): Log<Schemas> {
+  const { kv, keys } = store;
   return {
-    prefix,
+    prefix: keys.prefix,
     publish: (event) => publish(store, event),
     append: (stream, events, given) => append(store, stream, events, given),
     read: (stream, given = {}) => readStream(store, stream, given) as AsyncIterable<Recorded<Schemas>>,

@@ -1,12 +1,12 @@
 // What a follower does while it holds the lock: it reads a page, runs it as a batch, and adapts the size of the
-// next one. Its only durable state is the cursor, which is read again with every page.
+// next one. Its only durable state is the cursor, which is read with every page and compared by every commit.
 
 import { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { onlyKey, waitForChange } from '../common/changes.js';
 import { Batch, blockedCursor, type BatchOutcome } from './batch.js';
 import { writeCursor, type CursorState } from './cursors.js';
-import { EventReader, type PageEvent } from './event-reader.js';
+import { EventReader, type Page, type PageEvent } from './event-reader.js';
 import { missingTypes, type FollowerPlan } from './plan.js';
 import { fenceTrims, startTrimming } from './retention.js';
 
@@ -38,8 +38,9 @@ export class Term {
     const { store, kind, types } = this.#plan;
     const { kv, keys } = store;
     const signal = this.#signal;
-    for (;;) {
-      const page = await this.#reader.read(this.#singles > 0 ? 1 : this.#size, signal);
+    for (let next: Page | undefined; ;) {
+      const page: Page = next ?? (await this.#reader.read(this.#singles > 0 ? 1 : this.#size, signal));
+      next = undefined;
       const { cursor } = page.state;
       if (cursor?.kind !== kind || missingTypes(this.#plan, cursor).length > 0) return;
       const state = { ...page.state, cursor };
@@ -53,9 +54,29 @@ export class Term {
       } else if (!this.#hasStarted) {
         await this.#start(state, first);
       } else {
-        await this.#after(await new Batch(this.#plan.work, state, [first, ...rest], signal).run(), state);
+        next = await this.#runBatch(state, [first, ...rest]);
       }
     }
+  }
+
+  /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
+  async #runBatch(
+    state: CursorState,
+    events: readonly [PageEvent, ...PageEvent[]],
+  ): Promise<Page | undefined> {
+    const { work, batch } = this.#plan;
+    const end = events.at(-1)?.position ?? '';
+    const isFull = batch > 1 && events.length === batch;
+    const reading = isFull ? this.#reader.readAhead(end, batch, this.#signal) : undefined;
+    const outcome = await new Batch(work, state, events, this.#signal).run();
+    await this.#after(outcome, state);
+    if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
+    const { cursor, revision } = outcome;
+    const ahead = await reading;
+    if (revision === undefined || ahead === undefined || ahead.events.length === 0) return undefined;
+    // Any other revision means that the cursor was changed by another process, or renumbered by a restore.
+    if (ahead.cursorRevision !== state.modRevision && ahead.cursorRevision !== revision) return undefined;
+    return { state: { key: state.key, cursor, modRevision: revision, revision }, events: ahead.events };
   }
 
   /** Counts this start in the cursor, because a handler that ends its process cannot record an error. */

@@ -4,6 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/transactions/types.js';
 import type { Claimed } from './claim.js';
+import { leaseLostError } from './errors.js';
 import { allLanes, Lanes, needsKey, type Queued } from './lanes.js';
 import { batchMax } from './moves.js';
 import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
@@ -14,6 +15,8 @@ import type { Slots } from './slots.js';
 const stealDelayMs = 50;
 /** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
 const surveyIntervalMs = 1_000;
+/** The most claim transactions that a worker sends at once. */
+const transactionsMax = 8;
 
 export interface ClaimerHost {
   readonly queue: Queue;
@@ -29,10 +32,11 @@ export class Claimer {
   readonly lanes: Lanes;
   readonly #host: ClaimerHost;
   #ownLanes = allLanes;
+  /** The most tasks in one transaction. It is lowered while their inputs are large. */
   #countMax = batchMax;
   #idleSinceMs: number | undefined;
   #surveyAtMs = 0;
-  /** The requests to cancel that arrive during a claim, which the claim itself may not have seen. */
+  /** The cancellation requests that arrive during a claim, which the claim itself may not have seen. */
   #cancelled: Map<string, number> | undefined;
 
   constructor(host: ClaimerHost) {
@@ -68,7 +72,7 @@ export class Claimer {
       return undefined;
     }
     await this.lanes.refill(lanes);
-    const batch = this.lanes.peek(lanes, Math.min(slots.free, this.#countMax));
+    const batch = this.lanes.peek(lanes, Math.min(slots.free, transactionsMax * this.#countMax));
     const [first] = batch;
     if (first === undefined) return 0;
     const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
@@ -76,7 +80,7 @@ export class Claimer {
       this.lanes.reread(first);
       return surveyIntervalMs;
     }
-    await this.#claim(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0);
+    await this.#claimAll(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0);
     return 0;
   }
 
@@ -85,34 +89,48 @@ export class Claimer {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
-  async #claim(batch: readonly Queued[], isAlone: boolean): Promise<void> {
+  async #claimAll(entries: readonly Queued[], isAlone: boolean): Promise<void> {
+    const batches = splitClaims(entries, this.#countMax);
+    this.#cancelled = new Map();
+    const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone)));
+    this.#cancelled = undefined;
+    const lost = claims.flatMap((claim) => (claim.status === 'fulfilled' ? claim.value : []));
+    for (const entry of lost) this.lanes.reread(entry);
+    if (lost.length > 0) this.#idleSinceMs = undefined;
+    for (const claim of claims) if (claim.status === 'rejected') throw claim.reason;
+  }
+
+  /** Returns the entries that another worker has taken. */
+  async #claim(batch: readonly Queued[], isAlone: boolean): Promise<Queued[]> {
     const { queue, workerId, fail } = this.#host;
-    const cancelled = (this.#cancelled = new Map<string, number>());
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: queue.layout.workers + workerId, exists: true }],
         success: batch.map((entry) => this.#stepOf(entry)),
       });
-      if (!succeeded) return fail(new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease'));
+      if (!succeeded) {
+        fail(leaseLostError());
+        return [];
+      }
       this.#countMax = Math.min(batchMax, this.#countMax + 1);
-      const lost = batch.filter((entry, at) => {
+      return batch.filter((entry, at) => {
         this.lanes.remove(entry);
         const outcome = results[at]?.transaction;
         if (outcome?.succeeded !== true) return !wasParked(outcome);
         const claimed = this.#claimedOf(entry.ticket, outcome.results, revision);
-        const isCancelled = claimed.isCancelled || (cancelled.get(entry.ticket.id) ?? 0) > revision;
+        const isCancelled = claimed.isCancelled || (this.#cancelled?.get(entry.ticket.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
       });
-      for (const entry of lost) this.lanes.reread(entry);
-      if (lost.length > 0) this.#idleSinceMs = undefined;
     } catch (error) {
-      if (!KvorumError.is(error) || error.outcome !== 'none') return fail(error);
+      if (!KvorumError.is(error) || error.outcome !== 'none') {
+        fail(error);
+        return [];
+      }
       // The inputs of the batch exceed what one transaction may read.
       if (error.code !== 'TOO_LARGE' || batch.length === 1) throw error;
-      this.#countMax = batch.length >> 1;
-    } finally {
-      this.#cancelled = undefined;
+      this.#countMax = Math.min(this.#countMax, batch.length >> 1);
+      return [];
     }
   }
 
@@ -123,7 +141,8 @@ export class Claimer {
     const isQueued = { key, exists: true };
     const claim = [
       { get: layout.records + ticket.id },
-      { get: layout.cancels + ticket.id },
+      // A cancellation ends a ready task directly, unless the task has run before or holds its ordering key.
+      ...(ticket.isResumed === true || ticket.holdsKey === true ? [{ get: layout.cancels + ticket.id }] : []),
       { delete: key },
       {
         put: layout.running + ticket.id,
@@ -158,7 +177,23 @@ export class Claimer {
   }
 }
 
-/** The attempt is counted at the claim, so a task that kills its process runs out of attempts too. */
+/** Splits entries into batches that fit the limit of nested transactions. */
+function splitClaims(entries: readonly Queued[], countMax: number): Queued[][] {
+  const batches: Queued[][] = [];
+  let nested = 0;
+  for (const entry of entries) {
+    // An entry that needs its key uses a second nested transaction.
+    const needed = needsKey(entry.ticket) ? 2 : 1;
+    const last = batches.at(-1);
+    const fits = last !== undefined && last.length < countMax && nested + needed <= batchMax;
+    if (fits) last.push(entry);
+    else batches.push([entry]);
+    nested = fits ? nested + needed : needed;
+  }
+  return batches;
+}
+
+/** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
 function claimedTicket(ticket: Ticket): Claimed['ticket'] {
   return {
     ...ticket,

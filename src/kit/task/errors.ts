@@ -1,4 +1,4 @@
-// The error of a task that did not succeed, and the errors that steer a run.
+// The error of a task that did not succeed, and the internal errors that end a run.
 
 import { KvorumError } from '../../base/errors.js';
 import { isFatal, type ErrorRecord } from '../common/errors.js';
@@ -35,6 +35,10 @@ export class JournalMismatch extends Error {
 
 export function interruption(reason: string): KvorumError {
   return new KvorumError('ABORTED', reason);
+}
+
+export function leaseLostError(): KvorumError {
+  return new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease; its tasks will run again');
 }
 
 export function isRetriable(error: unknown): boolean {

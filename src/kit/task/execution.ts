@@ -88,12 +88,17 @@ export class Execution {
     const { claim } = this;
     const run = this.#begin('the handler');
     const steps = new Steps(claim, run, this.#id);
-    const commit = async (value: unknown, draft: DetachedCommit): Promise<boolean> => {
+    const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
       steps.checkReturn();
       const result = checkOrFatal(() =>
         this.#host.queue.output.encode('the result of task', this.#id, value),
       );
-      if (steps.reached.length === 0) return claim.succeed(result, draft);
+      if (steps.reached.length === 0) {
+        const succeeded = claim.succeed(result, draft);
+        // After a conflict the handler runs again, and handing over an ordering key may take a read first.
+        if (!canConflict && claim.ticket.key === undefined) this.#calls.finish();
+        return succeeded;
+      }
       this.#steps = steps.reached;
       if (steps.reached.every(({ confirm }) => confirm === undefined)) return claim.succeed(result);
       await claim.decide('confirm', result, undefined);

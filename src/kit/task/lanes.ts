@@ -1,8 +1,7 @@
-// A worker's view of the ready tasks: a cursor and one buffered page for each lane. A cursor only moves forward
+// A worker's view of the ready tasks: a cursor and up to two buffered pages for each lane. A cursor only moves forward
 // past entries that have left the lane, so no read crosses the keys that earlier claims deleted.
 
 import { endOf, laneCount, stampDigits } from './layout.js';
-import { batchMax } from './moves.js';
 import { parseTicket, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
 
@@ -57,28 +56,30 @@ export class Lanes {
     return this.#select(indexes).some(({ buffer, mayHaveMore }) => buffer.length > 0 || mayHaveMore);
   }
 
-  /** Reads the next page of each given lane whose buffer is empty. */
+  /**
+   * Reads the next page of each given lane whose buffer is empty. Lanes that will be empty soon are read in the
+   * same round trip.
+   */
   async refill(indexes: readonly number[]): Promise<void> {
-    const empty = this.#select(indexes).filter(
-      ({ buffer, mayHaveMore }) => buffer.length === 0 && mayHaveMore,
+    const low = this.#select(indexes).filter(
+      ({ buffer, mayHaveMore }) => buffer.length < pageSize && mayHaveMore,
     );
-    for (const read of await Promise.allSettled(empty.map((lane) => this.#read(lane)))) {
+    if (!low.some(({ buffer }) => buffer.length === 0)) return;
+    for (const read of await Promise.allSettled(low.map((lane) => this.#read(lane)))) {
       if (read.status === 'rejected') throw read.reason;
     }
   }
 
   /**
-   * The oldest buffered entries that one transaction can claim. Its compares do not see its own writes, so it
-   * takes only the first entry of each ordering key.
+   * The oldest buffered entries that can be claimed at once. The compares of a transaction do not see its own
+   * writes, so only the first entry of each ordering key is taken.
    */
   peek(indexes: readonly number[], countMax: number): Queued[] {
-    const entries = this.#select(indexes).flatMap(({ buffer }) => buffer.slice(0, countMax));
-    entries.sort((a, b) => (a.stamp < b.stamp ? -1 : 1));
+    const heads = this.#select(indexes).map(({ buffer }) => ({ buffer, at: 0 }));
     const [batch, keys]: [Queued[], Set<string>] = [[], new Set()];
-    for (const entry of entries) {
-      // An entry that needs its key uses a second nested transaction.
-      const nested = batch.length + keys.size + (needsKey(entry.ticket) ? 2 : 1);
-      if (batch.length >= countMax || nested > batchMax) break;
+    while (batch.length < countMax) {
+      const entry = takeOldest(heads);
+      if (entry === undefined) break;
       if (needsKey(entry.ticket)) {
         if (keys.has(entry.ticket.key)) continue;
         keys.add(entry.ticket.key);
@@ -128,4 +129,19 @@ export class Lanes {
     }
     if (last !== undefined) lane.from = `${last}\0`;
   }
+}
+
+/** One step of merging buffers by stamp: advances the head that has the oldest entry, and returns that entry. */
+function takeOldest(
+  heads: readonly { readonly buffer: readonly Queued[]; at: number }[],
+): Queued | undefined {
+  let [oldest, source]: [Queued?, { at: number }?] = [];
+  for (const head of heads) {
+    const entry = head.buffer[head.at];
+    if (entry === undefined || (oldest !== undefined && oldest.stamp < entry.stamp)) continue;
+    oldest = entry;
+    source = head;
+  }
+  if (source !== undefined) source.at++;
+  return oldest;
 }

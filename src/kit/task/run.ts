@@ -13,6 +13,15 @@ import type { Queue } from './settings.js';
 export interface Calls {
   begin(): void;
   end(): void;
+  /** No further call will begin, and the task's last commit has been sent. */
+  finish(): void;
+}
+
+interface Drafted<T> {
+  readonly result: T;
+  readonly draft: DetachedCommit;
+  /** The function has read keys, so its commit fails if one of them has changed. */
+  readonly canConflict: boolean;
 }
 
 export class Run {
@@ -58,13 +67,15 @@ export class Run {
   }
 
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
-  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<[T, DetachedCommit]> {
-    const call = async (tx: TransactionScope): Promise<[T, DetachedCommit]> => {
+  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<Drafted<T>> {
+    const call = async (tx: TransactionScope): Promise<Drafted<T>> => {
       deriveIdsFrom(tx, id);
-      const draft = controlOf(tx).detach();
+      const control = controlOf(tx);
+      const draft = control.detach();
       this.#calls.begin();
       try {
-        return [await fn(tx), draft];
+        const result = await fn(tx);
+        return { result, draft, canConflict: control.size().reads > 0 };
       } finally {
         this.#calls.end();
       }
@@ -80,19 +91,19 @@ export class Run {
 
   /**
    * Calls `fn` and commits its draft, repeatedly until `commit` returns true. Conflicts are not attempts: only
-   * the timeout ends them. The timer stands still during a commit, so a run that committed is never late.
+   * the timeout ends them. The timer is paused during a commit, so a run that committed is never late.
    */
   async untilCommitted<T>(
     id: string,
     fn: (tx: TransactionScope) => T | Promise<T>,
-    commit: (result: T, draft: DetachedCommit) => Promise<boolean>,
+    commit: (result: T, draft: DetachedCommit, canConflict: boolean) => Promise<boolean>,
   ): Promise<void> {
     const { clock } = this.#queue.kv;
     for (let conflicts = 1; ; conflicts++) {
-      const [result, draft] = await this.draft(id, fn);
+      const { result, draft, canConflict } = await this.draft(id, fn);
       this.throwIfAborted();
       this.stopTimer();
-      if (await commit(result, draft)) return;
+      if (await commit(result, draft, canConflict)) return;
       this.#resumeTimer(`; keys that it read through tx were changed by others ${conflicts} times`);
       await pause(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
     }

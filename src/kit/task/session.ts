@@ -9,6 +9,7 @@ import { newId } from '../common/ids.js';
 import { Wakeup } from '../common/wakeup.js';
 import { Claim } from './claim.js';
 import { Claimer } from './claimer.js';
+import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
 import { watchKeys } from './notifications.js';
 import { requeueOrphans } from './recovery.js';
@@ -79,7 +80,7 @@ export class Session {
     const { signal } = this.#ending;
     const ending = new Promise((resolve) => signal.addEventListener('abort', resolve));
     this.#lease.signal.addEventListener('abort', () => {
-      this.end(new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease; its tasks will run again'));
+      this.end(leaseLostError());
       this.#stopAll();
       this.#ended.abort();
     });
@@ -192,7 +193,7 @@ export class Session {
     const workers = await queue.kv.range({ prefix: queue.layout.workers, keysOnly: true }).all();
     const rank = workers.findIndex(({ keyText }) => keyText === queue.layout.workers + this.#id);
     if (rank < 0) {
-      this.end(new KvorumError('LEASE_NOT_FOUND', 'the worker lost its lease; its tasks will run again'));
+      this.end(leaseLostError());
       return;
     }
     this.#claimer.setRank(rank, workers.length);

@@ -1,5 +1,8 @@
 // The slots of a worker. A task takes one from its claim until it has left the worker and its user code has
 // returned, so a handler that ignores its signal cannot make the worker exceed `parallel`.
+//
+// A task that only waits for the response to its last commit frees its slot early. The next claim then follows
+// that commit in the same round trip, and the client's order of writes applies the commit first.
 
 import type { Claim } from './claim.js';
 import { Execution, type ExecutionHost } from './execution.js';
@@ -16,6 +19,8 @@ export class Slots {
   readonly #parallel: number;
   /** Tasks that have left while their user code still runs, and since when. */
   readonly #overdue = new Map<Execution, number>();
+  /** Active tasks that have freed their slot early. At most `parallel`. */
+  readonly #finishing = new Set<Execution>();
   #alone: Execution | undefined;
 
   constructor(host: ExecutionHost, parallel: number) {
@@ -24,7 +29,7 @@ export class Slots {
   }
 
   get taken(): number {
-    return this.active.size + this.#overdue.size;
+    return this.active.size - this.#finishing.size + this.#overdue.size;
   }
 
   get free(): number {
@@ -50,11 +55,17 @@ export class Slots {
         cancelReport?.();
         this.onChange();
       },
+      finish: () => {
+        if (this.#finishing.size >= this.#parallel) return;
+        this.#finishing.add(execution);
+        this.onChange();
+      },
     });
     if (isAlone) this.#alone = execution;
     if (isStopped) execution.stop(false);
     const left = (): void => {
       this.active.delete(execution);
+      this.#finishing.delete(execution);
       if (this.#alone === execution) this.#alone = undefined;
       if (calls > 0) cancelReport = this.#markOverdue(execution);
       this.onChange();

@@ -75,6 +75,33 @@ describe('a task', () => {
     expect(await f.text('n')).toBe('8');
   });
 
+  test('keeps its slot during a commit that can conflict', async () => {
+    await using f = await setUp();
+    const runs: string[] = [];
+    for (const input of 'ab') await f.jobs.start(input, { id: input });
+    f.jobs.work(async (input, { tx }) => {
+      await tx.get('n');
+      if (runs.push(input) === 1) await f.kv.put('n', '');
+      await f.kv.clock.sleep(50);
+      runs.push('returned');
+    });
+    await f.jobs.handle('b').result();
+    expect(runs.join()).toBe('a,returned,a,returned,b,returned');
+  });
+
+  test('is claimed only after the previous one has finished, although both share a round trip', async () => {
+    await using f = await setUp();
+    for (const input of 'abc') await f.jobs.start(input, { id: input });
+    const watch = f.kv.watch({ prefix: 'jobs/run/' });
+    await watch.started;
+    f.jobs.work(() => undefined);
+    const moves: string[] = [];
+    for await (const { events } of watch) {
+      if (moves.push(...events.map(({ kind, keyText }) => `${kind} ${keyText.at(-1)}`)) >= 6) break;
+    }
+    expect(moves.join()).toBe('put a,delete a,put b,delete b,put c,delete c');
+  });
+
   test('becomes a dead letter with its error, until it is retried or discarded', async () => {
     await using f = await setUp({ attempts: 2 });
     let isBroken = true;
@@ -193,6 +220,22 @@ describe('an ordering key', () => {
     await f.jobs.handle('a3').result();
     expect(seen.slice(4)).toEqual(['a2', 'a3']);
     expect((await f.keys()).filter((key) => !/^[tx]\//.test(key))).toEqual([]);
+  });
+
+  test('keeps its order when a worker claims more tasks than fit into one transaction', async () => {
+    await using f = await setUp();
+    const inputs = Array.from({ length: 80 }, (_, n) => `${n % 40}.${Math.floor(n / 40)}`);
+    await f.kv.transact((tx) =>
+      Promise.all(inputs.map((id) => f.jobs.in(tx).start(id, { id, key: id.split('.')[0] }))),
+    );
+    const gate = new Gate();
+    const seen: string[] = [];
+    f.jobs.work((input) => (seen.push(input), gate.pass()), { parallel: 100 });
+    await f.reach(f.jobs.handle('39.1'), 'waiting');
+    expect(seen).toEqual(inputs.slice(0, 40));
+    gate.open();
+    await f.c.waitFor(() => seen.length === 80);
+    expect([seen.toSorted(), f.errors]).toEqual([inputs.toSorted(), []]);
   });
 
   test('is handed on without running the handler again if a waiter arrives during the run', async () => {

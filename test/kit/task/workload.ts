@@ -7,6 +7,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { formatOf, schemaless } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
+import { parseRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { OpenTask } from '../../../src/kit/task/task.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { injectFaults } from '../faults.js';
@@ -24,6 +25,8 @@ export type Job = z.infer<typeof Job>;
 
 export const timeoutMs = 600;
 const faultMsMax = 3_000;
+/** Below the public minimum, so that sweeping happens during the faults. */
+const keepMs = 2_000;
 
 export class Workload implements AsyncDisposable {
   readonly c: TestCluster;
@@ -34,6 +37,8 @@ export class Workload implements AsyncDisposable {
   readonly restoresMs: number[] = [];
   /** Errors that no fault explains. */
   readonly surprises: string[] = [];
+  /** How many records were seen to be swept. */
+  swept = 0;
   #isOver = false;
 
   private constructor(c: TestCluster) {
@@ -56,6 +61,7 @@ export class Workload implements AsyncDisposable {
         .on('error', (error) => this.#note(error.cause ?? error));
     };
     for (const name of ['w1', 'w2']) work(name);
+    this.#auditSweeps().catch((error: unknown) => this.#note(error));
     const loops = [this.#produce('p1'), this.#produce('p2'), this.#operate(), this.#churn(work)];
     const onRestore = (): void => void this.restoresMs.push(this.kv.clock.nowMs());
     await injectFaults(c, { victims: ['w1', 'w2', 'p1', 'operator'], faultMsMax, onRestore });
@@ -79,10 +85,26 @@ export class Workload implements AsyncDisposable {
     return this.c.close();
   }
 
-  /** `keepMs` is below the public minimum, so that sweeping happens during the faults. */
   #open(kv: Kvorum): Task<Job> {
     const formats = { input: formatOf(Job, 'input'), output: schemaless };
-    return new OpenTask(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs: 2_000 });
+    return new OpenTask(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
+  }
+
+  /** A record may be deleted only after its task has ended and `keepMs` has passed. */
+  async #auditSweeps(): Promise<void> {
+    const records = new Map<string, TaskRecord>();
+    for await (const { kind, events } of this.kv.watch({ prefix: 'jobs/t/' })) {
+      for (const { keyText, entry } of events) {
+        if (entry !== undefined) records.set(keyText, parseRecord(entry).header);
+        if (entry !== undefined || kind === 'resync') continue;
+        this.swept++;
+        const { outcome = 'dead', endedMs = Infinity } = records.get(keyText) ?? {};
+        // The margin covers the offsets between the clocks of the processes.
+        if (outcome === 'dead' || this.kv.clock.wallMs() - endedMs < keepMs - 500) {
+          this.surprises.push(`${keyText} was swept too early: ${JSON.stringify(records.get(keyText))}`);
+        }
+      }
+    }
   }
 
   #note(error: unknown): void {

@@ -31,6 +31,7 @@ async function checkOutcomes(w: Workload): Promise<Set<string>> {
     expect(order).toEqual(order.toSorted((a, b) => a - b));
   }
   expect(ids.size).toBeGreaterThan(5);
+  expect(w.swept).toBeGreaterThan(0);
   return ids;
 }
 
