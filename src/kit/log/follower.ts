@@ -27,7 +27,7 @@ export class OpenFollower implements Follower {
   readonly #stop = new AbortController();
   /** The pending `reached` calls. */
   readonly #waits = new Set<AbortController>();
-  /** Resolves when the follower has stopped for good. */
+  /** Resolves when the follower has stopped permanently. */
   readonly done: Promise<void>;
   /** Settles after the first attempt to register, whatever its outcome. */
   readonly #firstAttempt: Promise<void>;
@@ -158,7 +158,7 @@ export class OpenFollower implements Follower {
     }
   }
 
-  /** Creates the cursor, or adds this software's new types to it so that older software stops passing over them. */
+  /** Creates the cursor, or adds this software's new types to it so that older software stops ignoring them. */
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;
     const { signal } = this.#stop;
@@ -178,7 +178,7 @@ export class OpenFollower implements Follower {
     this.#onStarted();
   }
 
-  /** Waits while the cursor has types that this software would pass over. */
+  /** Waits while the cursor has types that this software would ignore. */
   async #standBy(): Promise<void> {
     for (let isReported = false; ; isReported = true) {
       const { cursor, revision } = await this.#readOwnCursor();

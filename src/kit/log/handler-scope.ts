@@ -25,7 +25,7 @@ export class HandlerScope extends ForwardingScope {
     this.#state = state;
   }
 
-  /** Whether the handler's work went on after `close`, so that some of its writes may be missing. */
+  /** Whether the handler used its `tx` after `close`, so that some of its writes may be missing. */
   get isUsedLate(): boolean {
     return this.#state.isUsedLate;
   }
@@ -38,7 +38,7 @@ export class HandlerScope extends ForwardingScope {
     return this.#track(() => super.range(selection));
   }
 
-  /** Refuses further calls, and resolves when the pending reads have finished. */
+  /** Rejects further calls, and resolves when the pending reads have finished. */
   async close(hasReturned: boolean): Promise<void> {
     this.#state.isClosed = true;
     this.#hasReturned = hasReturned;

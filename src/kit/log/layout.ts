@@ -60,7 +60,7 @@ interface Stored {
 }
 
 export interface About {
-  /** Absent if events are kept for ever. */
+  /** Absent if events are kept forever. */
   readonly keepMs?: number | undefined;
   /** The last position that was trimmed; empty if none was. */
   readonly floor: string;

@@ -10,7 +10,7 @@ import type { FollowOptions } from './types.js';
 const batchEventsMax = 256;
 const ttlMsDefault = 10_000;
 
-/** What one follower is, apart from its state. */
+/** The settings of one follower. */
 export interface FollowerPlan {
   readonly store: LogStore;
   readonly name: string;

@@ -20,7 +20,7 @@ type InputHeader = EventHeader & { readonly position: string };
 
 type EventTask = OpenTask<never, unknown, LogEvent, unknown>;
 
-/** Starting a task takes no time, so this limit is never reached. */
+/** Starting a task is synchronous, so this limit is never reached. */
 const startTimeoutMs = 60_000;
 
 /** `isKnown` says whether this process can handle a type. Other events wait for software that can. */

@@ -1,4 +1,4 @@
-// What a follower does while it holds the lock: it reads a page, runs it as a batch, and adapts the size of the
+// The loop of a follower that holds the lock: it reads a page, runs it as a batch, and adapts the size of the
 // next one. Its only durable state is the cursor, which is read with every page and compared by every commit.
 
 import { KvorumError } from '../../base/errors.js';

@@ -21,7 +21,7 @@ export interface LogOptions {
   readonly codec?: CodecName | Codec<never> | undefined;
   /**
    * Deletes events once they are this old and every follower has passed them. Such a log has no streams. All
-   * users of the log must pass the same value. At least 600,000; default: events are kept for ever.
+   * users of the log must pass the same value. At least 600,000; default: events are kept forever.
    */
   readonly keepMs?: number | undefined;
 }
@@ -60,7 +60,7 @@ export interface LogEvent<Type extends string = string, Data = unknown> {
   readonly version: number | undefined;
   /** The writer's clock, in Unix milliseconds. */
   readonly timeMs: number;
-  /** Its place in the whole log: 20 hexadecimal digits that compare as text in commit order. */
+  /** Its position in the whole log: 20 hexadecimal digits that compare as text in commit order. */
   readonly position: string;
 }
 
@@ -113,18 +113,18 @@ export interface FollowerReport {
   readonly lag: number;
   /** The event types that it handles. */
   readonly types: readonly string[];
-  /** Whether some process holds its lock. */
+  /** Whether any process holds its lock. */
   readonly isActive: boolean;
   readonly blocked: Blocked | undefined;
 }
 
-/** The progress of a follower, and the part that this process plays in it. */
+/** The progress of a follower, and the role of this process. */
 export interface FollowerStatus extends FollowerReport {
   /**
    * - `following`: this process handles the events.
    * - `blocked`: it would, but the next event keeps failing.
    * - `standby`: it waits for the lock, or lacks a handler for one of `types`.
-   * - `closed`: it was closed, or has stopped for good.
+   * - `closed`: it was closed, or has stopped permanently.
    */
   readonly state: 'following' | 'blocked' | 'standby' | 'closed';
   /** The latest error, other than a handler's, that kept this process from following since it last took the lock. */
@@ -140,7 +140,7 @@ export interface Follower extends Running<FollowerStatus> {
    * with TIMEOUT, ABORTED or CLOSED, or with the error that stopped the follower.
    */
   reached(position: string, options?: CallOptions): Promise<void>;
-  /** Passes over the event that blocks the follower. Fails with CONFLICT unless `status()` names this id. */
+  /** Skips the event that blocks the follower. Fails with CONFLICT unless `status()` names this id. */
   skip(id: string): Promise<void>;
 }
 
@@ -194,12 +194,12 @@ export interface Log<Schemas extends EventSchemas = EventSchemas> {
   /** Reads a stream in order. Iteration fails with INVALID_VALUE at an event that does not fit its schema. */
   read(stream: string, options?: ReadStreamOptions): AsyncIterable<Recorded<Schemas>>;
   /**
-   * Removes the data of a stream's events, and returns how many had any. Ids and versions stay, and followers pass
-   * over the events. History, backups and the tasks of `on` keep their copies.
+   * Removes the data of a stream's events, and returns how many had any. Ids and versions stay, and followers
+   * ignore the events. History, backups and the tasks of `on` keep their copies.
    */
   erase(stream: string): Promise<number>;
   /**
-   * Stops a follower for good, so that it no longer delays trimming. Its name cannot be used again. Returns false
+   * Stops a follower permanently, so that it no longer delays trimming. Its name cannot be used again. Returns false
    * if there is no such follower.
    */
   forget(follower: string): Promise<boolean>;

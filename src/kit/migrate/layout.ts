@@ -39,9 +39,9 @@ export interface Progress {
   readonly id: string;
   /** The number of finished calls. */
   readonly calls: number;
-  /** The last key that the next call has done, in hexadecimal. */
+  /** The last key that the unfinished call has processed, in hexadecimal. */
   readonly after?: string | undefined;
-  /** The entries that all calls have done. */
+  /** The number of entries that all calls have processed. */
   readonly entries: number;
 }
 
@@ -55,7 +55,7 @@ export interface MigrationStatus {
   readonly applied: readonly AppliedMigration[];
   readonly progress: Progress | undefined;
   readonly failure: MigrationFailure | undefined;
-  /** Whether some process holds the lock. */
+  /** Whether any process holds the lock. */
   readonly isRunning: boolean;
 }
 

@@ -12,7 +12,7 @@ import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationSt
 import { MigrationRun } from './run.js';
 import type { MigrateOptions, MigrateResult, Migration } from './types.js';
 
-/** How often one call starts over before it gives up. */
+/** How many times one call starts over before it gives up. */
 const restartsMax = 16;
 
 /**
@@ -122,7 +122,7 @@ function countApplied({ applied, progress }: MigrationStatus, list: readonly Mig
     if (listed === undefined) break;
     const state = index < applied.length ? 'applied' : 'partly applied';
     if (listed.id !== id) {
-      const message = `migration ${index + 1} is ${listed.id} in the list, but ${id} is ${state} in that place; keep the order, and add new migrations at the end`;
+      const message = `migration ${index + 1} is ${listed.id} in the list, but ${id} is ${state} at that index; keep the order, and add new migrations at the end`;
       throw new KvorumError('CONFLICT', message, { details: { index, id, listed: listed.id } });
     }
     if (checksum !== undefined && listed.checksum !== undefined && checksum !== listed.checksum) {

@@ -167,7 +167,7 @@ export class TaskAdmin {
       if (response.succeeded && move.isLast) return true;
       isUncertain ||= isRepeat;
     }
-    const message = `task ${this.#layout.prefix}${id} moved ${racesMax} times during the call; try again`;
+    const message = `task ${this.#layout.prefix}${id} changed state ${racesMax} times during the call; retry the call`;
     throw new KvorumError('CONFLICT', message);
   }
 

@@ -39,7 +39,7 @@ export interface Claimed {
 interface Write extends Move {
   /** The reads and writes of a handler or step, to commit in the same transaction. */
   readonly draft?: DetachedCommit | undefined;
-  /** Fail if a request to cancel exists. */
+  /** Fail if a cancellation request exists. */
   readonly unlessCancelled: boolean;
   /** A key that the write creates, which shows afterwards whether it was applied. */
   readonly proof?: { readonly put: string; readonly value: string | Uint8Array };
@@ -47,7 +47,7 @@ interface Write extends Move {
 
 /**
  * Methods that take a `draft` return false if a key that the draft read has changed. All methods throw if the
- * claim is lost or they find a request to cancel, after setting `isLost` or `isCancelled`.
+ * claim is lost or they find a cancellation request, after setting `isLost` or `isCancelled`.
  */
 export class Claim {
   readonly ticket: Claimed['ticket'];

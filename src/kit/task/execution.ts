@@ -78,7 +78,7 @@ export class Execution {
       if (await this.#deferIfNewer()) return false;
       return await this.#forward().catch((error: unknown) => this.#afterFailure(error));
     } catch (error) {
-      // A move has found a request to cancel.
+      // A move has found a cancellation request.
       if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
       throw error;
     }

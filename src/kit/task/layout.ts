@@ -8,7 +8,7 @@
 //   dead/<id>            dead letter
 //   x/<time><id>         ended; deleted with the record after `keepMs`
 //   j/<id>\0<n>          the journal of a saga
-//   cancel/<id>          a request to cancel
+//   cancel/<id>          a cancellation request
 //   k/<key>              the number of tasks that hold or wait for an ordering key
 //   w/<worker>           a live worker; the only key with a lease
 //

@@ -1,4 +1,4 @@
-// The steps that put a task under its next key, shared by workers and by handles. The caller adds the compare
+// The transaction steps that move a task to its next key, shared by workers and by handles. The caller adds the compare
 // and the deletion of the key that the task leaves. This file has no Node imports.
 
 import type { Kvorum } from '../../client/api.js';

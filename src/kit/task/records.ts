@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { ErrorRecord } from '../common/errors.js';
 
-/** The value of the one key that a task is under until it ends. It travels with the task. */
+/** The value of the one key that a task is under until it ends. Each move carries it to the next key. */
 export interface Ticket {
   readonly id: string;
   readonly key?: string | undefined;
@@ -14,7 +14,7 @@ export interface Ticket {
   readonly waitedAt?: string | undefined;
   /** The claims that count as attempts. */
   readonly attempt?: number | undefined;
-  /** How often its worker died. */
+  /** How many times its worker died. */
   readonly deaths?: number | undefined;
   /** Its last claim ended in the worker's death. */
   readonly isOrphan?: boolean | undefined;
@@ -35,7 +35,7 @@ export interface TaskRecord {
   readonly createdMs: number;
   /** The time in the key under which it was last delayed. */
   readonly dueMs?: number | undefined;
-  /** How often it was retried after it had been undone. */
+  /** How many times it was retried after it had been undone. */
   readonly round?: number | undefined;
   readonly decision?: 'confirm' | 'undo' | undefined;
   readonly error?: ErrorRecord | undefined;
@@ -112,6 +112,6 @@ function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header)
   } catch (error) {
     cause = error;
   }
-  const message = `the value of ${JSON.stringify(keyText)} was not written by a task; keep other data out of a task's prefix`;
+  const message = `the value of ${JSON.stringify(keyText)} is not a task record; store nothing else below a task's prefix`;
   throw new KvorumError('INVALID_VALUE', message, { details: { key: keyText }, cause });
 }

@@ -40,7 +40,7 @@ export class Session {
   /** The first worker by id moves delayed tasks and sweeps. Two at once would only waste work. */
   #isFirst = false;
   #needsRecovery = false;
-  /** How often the queue's watch has started. Before each start it may have missed a cancellation request. */
+  /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */
   #gaps = 0;
   #gapsChecked = 0;
 

@@ -1,5 +1,5 @@
-// Refuses a queue that was copied to a store with lower revisions. New entries would sort before the copied
-// ones and behind the workers' cursors, and would never run.
+// Rejects a queue that was copied to a store with lower revisions. New entries would sort before the copied
+// ones and before the workers' cursors, and would never run.
 
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import { allLanes } from './lanes.js';

@@ -59,7 +59,7 @@ export class Steps {
     };
   }
 
-  /** Throws unless the handler, which has just returned, kept the rules for steps. */
+  /** Throws unless the handler, which has just returned, followed the rules for steps. */
   checkReturn(): void {
     if (this.#pending !== undefined)
       throw new Fatal('the handler returned while a step ran; await every step');
@@ -73,7 +73,7 @@ export class Steps {
     return this.#recordedName(this.reached.length) === undefined;
   }
 
-  /** Refuses further steps, and waits for a commit in flight, so that the claim's journal is up to date. */
+  /** Rejects further steps, and waits for a commit in flight, so that the claim's journal is up to date. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#pending?.catch(() => undefined);
@@ -87,12 +87,12 @@ export class Steps {
       const step = this.#reach(name, definition);
       if (this.#claim.steps[index] === undefined) {
         if (this.#claim.record.decision !== undefined) throw interruption('the task is being undone');
-        // Set before `run` is called, so that a step inside it is refused.
+        // Set before `run` is called, so that a step inside it is rejected.
         this.#pending = Promise.resolve().then(() => this.#execute(index, step));
         await this.#pending;
         this.#pending = undefined;
       }
-      // Also the first run gets the stored result, so that every run sees the same value.
+      // Even the first run gets the stored result, so that every run sees the same value.
       return schemaless.decode(step.id, this.#claim.steps[index]?.payload ?? noPayload);
     } catch (error) {
       this.#run.abort(error);

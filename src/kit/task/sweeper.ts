@@ -52,7 +52,7 @@ export class Sweeper {
       key,
       ...parseTimedKey(ended, key),
     }));
-    // Three copies of each key must fit into one transaction.
+    // Each key is compared and deleted, and so is its record's, all within the size limit of a transaction.
     let bytes = 0;
     const expired = entries.filter(
       ({ key, timeMs }) => timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000,

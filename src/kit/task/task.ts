@@ -1,4 +1,4 @@
-// `task`, the public face of a durable work queue. It validates arguments and delegates to the other files.
+// `task`, the entry point of a durable work queue. It validates arguments and delegates to the other files.
 
 import type { Kvorum } from '../../client/api.js';
 import type { TransactionScope } from '../../client/transactions/types.js';

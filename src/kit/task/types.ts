@@ -8,9 +8,9 @@ import type { ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';
 import type { ValueSpec } from '../common/values.js';
 
-/** How often and how long a task's handler may run. The workers' values apply. */
+/** How many times and how long a task's handler may run. The workers' values apply. */
 export interface RetryOptions {
-  /** How often the handler, or each step, is tried. 1 to 1,000,000; default 5. */
+  /** How many times the handler, or each step, is tried. 1 to 1,000,000; default 5. */
   readonly attempts?: number | undefined;
   /** The time limit of one attempt of the handler, or of one step. Default 60,000. */
   readonly timeoutMs?: number | undefined;
@@ -61,7 +61,7 @@ export interface WorkOptions {
  * - `waiting`: waits for an earlier task with the same ordering key.
  * - `running`: a worker has claimed it.
  * - `stuck`: a saga whose steps differ from its journal, or whose `undo` or `confirm` keeps failing.
- * - `dead`: it failed for good, and is kept as a dead letter until `retry` or `discard`.
+ * - `dead`: it failed permanently, and is kept as a dead letter until `retry` or `discard`.
  * - `succeeded`, `cancelled`, `discarded`: it has ended, and is deleted after `keepMs`.
  */
 export type TaskState =
