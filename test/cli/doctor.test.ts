@@ -1,0 +1,219 @@
+// The checks of `kvorum doctor`, on constructed observations.
+
+import { expect, test } from 'vitest';
+import { clockOffsetOf } from '../../src/cli/doctor/clock-offset.js';
+import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
+import type { NodeObservation, Observation } from '../../src/cli/doctor/observation.js';
+import { Samples } from '../../src/cli/doctor/samples.js';
+import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
+
+type Values = Record<string, number>;
+
+const day = 86_400;
+const sync = 'kvorum_log_sync_duration_seconds';
+const syncs = (count: number, seconds: number, slow = 0): Values => ({
+  [`${sync}_count`]: count,
+  [`${sync}_sum`]: seconds,
+  [`${sync}_bucket{le="0.1"}`]: count - slow,
+});
+const samplesOf = (values: Values): Samples =>
+  new Samples(
+    Object.entries(values)
+      .map(([name, value]) => `${name} ${value}\n`)
+      .join(''),
+  );
+const left = (certificate: string, days: number): Values => ({
+  [`kvorum_certificate_left_seconds{certificate="${certificate}"}`]: days * day,
+});
+
+interface Changes {
+  /** These two apply to n1, the leader. */
+  readonly metrics?: Values;
+  readonly node?: Partial<NodeObservation>;
+  readonly all?: Partial<NodeObservation>;
+  readonly status?: Partial<ClusterStatus>;
+  readonly rest?: Partial<Observation>;
+}
+
+/** A healthy cluster whose nodes have synced a million times, and 20 times during the measurement. */
+function observationWith({ metrics, node, all, status, rest }: Changes): Observation {
+  const voters = ['n1', 'n2', 'n3'];
+  const nodes = voters.map((id): NodeObservation => ({
+    ...{ id, address: `${id}:7401`, reachable: true, state: 'running', version: '0.2.0' },
+    ...{
+      formatLevel: 9,
+      formatLevelMax: 9,
+      diskFreeBytes: 5e9,
+      dbBytes: 1e9,
+      clock: { minMs: -50, maxMs: 50 },
+    },
+    earlier: samplesOf(syncs(1e6, 1_000)),
+    metrics: samplesOf({
+      ...syncs(1e6 + 20, 1_000.02),
+      ...{ process_open_fds: 50, process_max_fds: 65_536, ...left('node', 14) },
+      ...(id === 'n1' ? metrics : {}),
+    }),
+    ...all,
+    ...(id === 'n1' ? node : {}),
+  }));
+  const health = { voters, unavailable: [], hasQuorum: true, failuresTolerated: 1 };
+  const whole = { clusterId: 'c', leader: 'n1', term: 1, nodes, ...health, ...status };
+  return { status: whole, nodes, voters, probe: { writes: 20 }, ...rest };
+}
+
+const down = { reachable: false, reason: 'refused', metrics: undefined as never, clock: undefined };
+const ofOldNodes = {
+  unavailable: undefined as never,
+  failuresTolerated: undefined as never,
+  hasQuorum: undefined as never,
+};
+const roundTrip = { 'kvorum_raft_follower_round_trip_seconds{peer="n2"}': 0.4 };
+const quota = { kvorum_store_quota_bytes: 100, kvorum_store_quota_warning: 1 };
+const hourly = { kvorum_backup_interval_seconds: 3_600 };
+const minuteAhead = { clock: { minMs: 59_950, maxMs: 60_050 } };
+
+test.each<[string, Changes, RegExp[]]>([
+  ['a healthy cluster', {}, []],
+  [
+    'a disk that just became slow',
+    { metrics: syncs(1e6 + 10, 1_002, 10) },
+    [/^warning fsync n1 .* 200 ms, and 10 of 10/],
+  ],
+  ['a very slow disk', { metrics: syncs(1e6 + 2, 1_002, 2) }, [/^critical fsync n1/]],
+  ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
+  ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
+  ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
+  ['an idle cluster without a probe', { metrics: syncs(1e6, 1_000), rest: { probe: { writes: 0 } } }, []],
+  ['a log that was replaced', { metrics: syncs(5, 1, 5) }, [/^warning fsync n1 .* 200 ms/]],
+  [
+    'no space for a snapshot',
+    { node: { diskFreeBytes: 2e9 } },
+    [/^warning disk-space n1 the disk is nearly full/],
+  ],
+  [
+    'a full disk',
+    { node: { diskFreeBytes: 1e8, spaceShortage: 'full' } },
+    [/^critical disk-space n1 .*Free space/],
+  ],
+  ['a log at its quota', { node: { spaceShortage: 'full' } }, [/^critical disk-space n1 .*wal\.quotaBytes/]],
+  ['a store near its quota', { metrics: quota }, [/^warning quota n1/]],
+  [
+    'a store at its quota',
+    { metrics: { ...quota, kvorum_store_quota_exceeded: 1 }, node: { spaceShortage: 'quota' } },
+    [/^critical quota n1/],
+  ],
+  ['a recent backup', { metrics: { ...hourly, kvorum_backup_age_seconds: 7_200 } }, []],
+  [
+    'failing backups',
+    { metrics: { ...hourly, kvorum_backup_age_seconds: 9_000, kvorum_backup_failing: 1 } },
+    [/^critical backups n1/, /^warning backups n1/],
+  ],
+  [
+    'a low file limit',
+    { metrics: { process_max_fds: 1_024 } },
+    [/^warning file-limits n1 .*LimitNOFILE=65536/],
+  ],
+  ['many open files', { metrics: { process_open_fds: 60_000 } }, [/^warning file-limits n1 60000 of 65536/]],
+  [
+    'descriptor shortages',
+    { metrics: { kvorum_descriptor_shortages_total: 1 } },
+    [/^warning file-limits n1/],
+  ],
+  ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 60\.0 s ahead/]],
+  [
+    'a wrong local clock',
+    { all: minuteAhead },
+    [/^warning clocks null the clock of this machine is 60\.0 s behind/],
+  ],
+  ['an imprecise clock', { node: { clock: { minMs: 0, maxMs: 5_000 } } }, []],
+  ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
+  [
+    'a round trip that the timeout allows',
+    { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } },
+    [],
+  ],
+  ['mixed versions', { node: { formatLevelMax: 6 } }, [/^warning versions null the nodes run different/]],
+  ['an unfinished upgrade', { all: { formatLevel: 6 } }, [/^warning versions null .*kvorum upgrade/]],
+  [
+    'an expiring certificate',
+    { metrics: left('node', 10) },
+    [/^warning certificates n1 .* 10 days.*cert renew/],
+  ],
+  [
+    'an expired CA',
+    { metrics: left('ab12', -3) },
+    [/^critical certificates n1 the CA certificate ab12 expired 3 days ago/],
+  ],
+  ['an open listener', { metrics: { kvorum_open_to_anyone: 1 } }, [/^warning certificates n1/]],
+  [
+    'a dead member',
+    { node: down, status: { leader: 'n2', unavailable: ['n1'], failuresTolerated: 0 } },
+    [/^critical failure-tolerance null one more failure.* n1/, /^warning members n1 .*down/],
+  ],
+  [
+    'a dead member of an older release',
+    { node: down, status: { leader: 'n2', ...ofOldNodes } },
+    [/^critical failure-tolerance/, /^warning members n1 .*down/],
+  ],
+  [
+    'a member that only this machine cannot reach',
+    { node: down },
+    [/^warning members n1 .*from this machine/],
+  ],
+  [
+    'a lost quorum',
+    { status: { leader: undefined, hasQuorum: false, unavailable: ['n2', 'n3'] } },
+    [/^critical failure-tolerance null there is no quorum/, /n2/, /n3/],
+  ],
+  [
+    'no leader',
+    { status: { leader: undefined, hasQuorum: false } },
+    [/^critical failure-tolerance null there is no leader/],
+  ],
+  ['a single voter', { rest: { voters: ['n1'] } }, [/^warning failure-tolerance/]],
+  ['a repair', { node: { state: 'catchingUp' } }, [/^warning members n1 it is repairing/]],
+  [
+    'unreadable metrics',
+    { node: { metrics: undefined as never, metricsError: 'HTTP 403' } },
+    [/^warning members n1 .*HTTP 403/],
+  ],
+  [
+    'a failed probe',
+    { rest: { probe: { writes: 0, error: new KvorumError('TIMEOUT', 'late') } } },
+    [/^critical .*TIMEOUT/],
+  ],
+  [
+    'diverged members',
+    { node: { difference: 'hashes', trouble: 'odd' } },
+    [/^critical node-warnings n1/, /^warning .*odd/],
+  ],
+])('the findings for %s', (_name, changes, expected) => {
+  const { findings, status } = diagnose(observationWith(changes));
+  const lines = findings.map(
+    ({ severity, check, node, message, advice }) => `${severity} ${check} ${node} ${message} ${advice}`,
+  );
+  expect(lines).toEqual(expected.map((pattern) => expect.stringMatching(pattern) as string));
+  expect(status).toBe(findings[0]?.severity ?? 'ok');
+});
+
+test('a check without data is skipped, not passed', () => {
+  const { checks } = diagnose(observationWith({ all: { diskFreeBytes: undefined as never } }));
+  expect(checks.find(({ name }) => name === 'disk-space')?.status).toBe('skipped');
+});
+
+test("a node's text cannot add lines or terminal codes", () => {
+  const lines = diagnosisLines(
+    diagnose(observationWith({ node: { version: 'a\nb', trouble: '\u001b[2J' } })),
+  );
+  expect(lines.filter((line) => line.includes('\n') || line.includes('\u001b[2J'))).toEqual([]);
+});
+
+test('Date headers bound the clock offset, even if one is stale', () => {
+  const samples = Array.from({ length: 20 }, (_, index) => {
+    const sentMs = 100 * index;
+    const nodeMs = sentMs + 1 + 7_450 - (index === 9 ? 3_000 : 0);
+    return { sentMs, dateMs: nodeMs - (nodeMs % 1_000), receivedMs: sentMs + 2 };
+  });
+  expect(clockOffsetOf(samples)).toEqual({ minMs: 7_398, maxMs: 7_500 });
+  expect(clockOffsetOf([{ sentMs: 0, dateMs: NaN, receivedMs: 1 }])).toBeUndefined();
+});

@@ -1,0 +1,87 @@
+// `kvorum doctor` and the slow-request log on running nodes, with TLS and access control.
+
+import { createServer } from 'node:net';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
+import { NodeHttp } from '../../src/cli/doctor/node-http.js';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import { until } from '../waiting.js';
+import { startAilingCluster, type AilingCluster } from './ailing-cluster.js';
+import { cleanUpAll, onCleanup, runCommand } from './processes.js';
+
+let cluster: AilingCluster;
+
+beforeAll(async () => {
+  cluster = await startAilingCluster();
+});
+afterAll(cleanUpAll);
+
+const findingsOf = ({ findings }: Diagnosis): string[] =>
+  findings.map(({ check, node }) => `${check} ${node}`);
+
+/** Repeats the command until it has these findings, because a stalled machine can hide a node. */
+function untilFinds(expected: readonly string[], environment = cluster.environment) {
+  let stdout = '';
+  const look = async () => {
+    const result = await runCommand(['doctor', '--json'], { environment });
+    stdout = result.stdout + result.stderr;
+    const diagnosis = JSON.parse(result.stdout) as Diagnosis;
+    return (
+      expected.every((one) => findingsOf(diagnosis).includes(one)) && { ...diagnosis, code: result.code }
+    );
+  };
+  return until(look, `the findings ${expected.join(', ')}`, () => stdout);
+}
+
+test('a user without grants finds the slow disk, the full disk and the expiring certificate, and changes nothing', async () => {
+  const { client } = cluster;
+  await client.access.putUser({ name: 'me', roles: ['root'] });
+  await client.access.putUser({ name: 'viewer', roles: [] });
+  const { token } = await client.access.createToken('viewer');
+  await client.access.enable();
+  const { revision } = await client.put('last', '');
+  const anonymous = { ...cluster.environment, KVORUM_CERT: '', KVORUM_CERT_KEY: '' };
+  expect(await runCommand(['doctor'], { environment: anonymous })).toMatchObject({ code: 7, stdout: '' });
+
+  const found = await untilFinds(['fsync n3', 'disk-space n2', 'certificates n1'], {
+    ...anonymous,
+    KVORUM_TOKEN: token,
+  });
+  expect(found.code).toBe(found.status === 'critical' ? 15 : 14);
+  expect(findingsOf(found).filter((one) => /^(clocks|certificates|versions)/.test(one))).toEqual([
+    'certificates n1',
+  ]);
+  expect(found.checks.filter(({ status }) => status === 'skipped')).toEqual([]);
+  expect((await client.getWithRevision('last')).revision).toBe(revision);
+});
+
+test('a dead member is critical, and writes that then wait for the slow disk count as slow', async () => {
+  await cluster.stop('n2');
+  const found = await untilFinds(['members n2', 'failure-tolerance null']);
+  expect(found).toMatchObject({ status: 'critical', code: 15 });
+  await until(async () => {
+    await cluster.client.put('slow', '');
+    const { leader, nodes } = await cluster.client.status();
+    const address = nodes.find(({ id }) => id === leader)?.address ?? '';
+    const body = await cluster.get(address, '/metrics');
+    return /^kvorum_slow_requests_total\{kind="write"\} [1-9]/m.test(body);
+  }, 'a slow write');
+});
+
+test('without any node it exits with 5 and gives the reason', async () => {
+  const endpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const { code, stdout } = await runCommand(['doctor', '--endpoints', endpoint, '--timeout', '300ms']);
+  expect(code).toBe(5);
+  expect(stdout).toContain(`critical: members, node ${endpoint}: no response`);
+  expect(stdout).toMatch(/^skipped +fsync/m);
+});
+
+test('a TLS handshake that stalls ends at the timeout', async () => {
+  const silent = createServer((socket) => socket.resume().on('error', () => undefined));
+  const [port] = await freePorts(1);
+  await new Promise<void>((resolve) => silent.listen(port, '127.0.0.1', resolve));
+  onCleanup(() => silent.close());
+  const { credentials } = cluster;
+  const http = new NodeHttp(`127.0.0.1:${port}`, { credentials, token: undefined, timeoutMs: 50 });
+  await expect(http.get('/metrics').finally(() => http.close())).rejects.toThrow('no response within 50 ms');
+});
