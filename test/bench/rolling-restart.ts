@@ -7,10 +7,20 @@
 // without an acknowledgement. Exits with 1 if a put fails or is lost, if a pause exceeds 300 ms, or if the
 // load falls below 95% of the rate.
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import type { LocalNode } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
-import { cleanUpAll, currentLeader, onCleanup, startCluster, type TestCluster } from '../e2e/processes.js';
+import {
+  cleanUpAll,
+  connectTo,
+  currentLeader,
+  onCleanup,
+  startCommand,
+  temporaryDirectory,
+  type RunningCommand,
+} from '../e2e/processes.js';
 import { AbortWait, aWhile, until } from '../waiting.js';
 
 const { values } = parseArgs({
@@ -94,31 +104,64 @@ function print(label: string, { startedMs, latenciesMs, pauseMs, stallMs }: Inte
     (sorted[Math.ceil(sorted.length * part) - 1] ?? NaN).toFixed(0);
   const perSecond = Math.round((1_000 * sorted.length) / (performance.now() - startedMs));
   console.log(
-    `${label.padEnd(24)} ${perSecond} puts/s, pause ${pauseMs.toFixed(0)} ms, ` +
+    `${label.padEnd(24)} ${((performance.now() - startedMs) / 1_000).toFixed(1)} s, ${perSecond} puts/s, pause ${pauseMs.toFixed(0)} ms, ` +
       `latency p99 ${percentile(0.99)} ms, max ${percentile(1)} ms, generator stall ${stallMs.toFixed(0)} ms`,
   );
 }
 
-async function restart({ cluster }: TestCluster, { id, address }: LocalNode): Promise<void> {
-  await cluster.stop(id);
-  cluster.start(id);
-  await until(async () => {
-    if (!cluster.isRunning(id)) throw new AbortWait(`${id} exited after its restart`);
-    const response = await fetch(`http://${address}/readyz`);
-    await response.arrayBuffer();
-    return response.ok;
-  }, `${id} to be ready`);
-  await aWhile(Number(values['settle-ms']));
+class SupervisedNode {
+  readonly id: string;
+  readonly address: string;
+  private readonly directory: string;
+  private command: RunningCommand | undefined;
+
+  constructor(id: string, address: string, directory: string) {
+    this.id = id;
+    this.address = address;
+    this.directory = directory;
+  }
+
+  /** Resolves when the node is ready. */
+  async start(): Promise<void> {
+    const args = ['start', '--cluster', 'cluster.json', '--node', this.id];
+    const command = startCommand(args, { cwd: this.directory });
+    this.command = command;
+    const isReady = async (): Promise<boolean> => {
+      if (command.child.exitCode !== null) throw new AbortWait(`${this.id} exited: ${command.stderr()}`);
+      const response = await fetch(`http://${this.address}/readyz`);
+      await response.arrayBuffer();
+      return response.ok;
+    };
+    await until(isReady, `${this.id} to be ready`, () => command.stderr());
+  }
+
+  async stop(): Promise<void> {
+    this.command?.child.kill('SIGTERM');
+    const result = await this.command?.result;
+    if (result?.code !== 0) throw new Error(`${this.id} did not stop gracefully: ${result?.stderr}`);
+  }
+}
+
+async function startNodes(): Promise<SupervisedNode[]> {
+  const directory = temporaryDirectory();
+  const ports = await freePorts(3);
+  const nodes = ports.map(
+    (port, index) => new SupervisedNode(`n${index + 1}`, `127.0.0.1:${port}`, directory),
+  );
+  const members = nodes.map(({ id, address }) => ({ id, address }));
+  writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));
+  await Promise.all(nodes.map((node) => node.start()));
+  return nodes;
 }
 
 async function main(): Promise<void> {
-  const running = await startCluster();
+  const nodes = await startNodes();
+  const endpoints = nodes.map(({ address }) => address);
+  const observer = await connectTo(endpoints);
   // The writer has the default timeout, like an application's client.
-  const writer = await connect({ endpoints: running.cluster.endpoints });
+  const writer = await connect({ endpoints });
   onCleanup(() => writer.close());
   const first = await writer.put('bench/marker', '');
-  // The first call of `fetch` loads its implementation, which would stall the load.
-  await (await fetch(`http://${running.cluster.endpoints[0]}/livez`)).arrayBuffer();
   const load = new Load(writer);
   await aWhile(warmUpMs / 2);
   load.take();
@@ -127,9 +170,11 @@ async function main(): Promise<void> {
   const [startedMs, acknowledgedBefore] = [performance.now(), load.acknowledged];
   let pauseMs = 0;
   for (let round = 1; round <= Number(values.rounds); round++) {
-    for (const node of [...running.cluster.nodes].reverse()) {
-      const role = (await currentLeader(running.client)) === node.id ? 'leader' : 'follower';
-      await restart(running, node);
+    for (const node of [...nodes].reverse()) {
+      const role = (await currentLeader(observer)) === node.id ? 'leader' : 'follower';
+      await node.stop();
+      await node.start();
+      await aWhile(Number(values['settle-ms']));
       const interval = load.take();
       pauseMs = Math.max(pauseMs, interval.pauseMs);
       print(`round ${round}, ${node.id} (${role})`, interval);

@@ -57,7 +57,7 @@ function actionOf(values: Values): string {
   if (typeof values !== 'string') return `(${values.join(' ')})`;
   switch (values) {
     case 'text':
-      return ' ';
+      return '()';
     case 'file':
       return '_files';
     case 'directory':
