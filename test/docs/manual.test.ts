@@ -31,7 +31,7 @@ test.each([
   ['fencing', 'guides/locks.md'],
   ['compare-and-swap', 'guides/transactions.md'],
   ['mTLS', 'operations/tls.md'],
-  ['Kubernetes', 'operations/deploy.md'],
+  ['Kubernetes', 'operations/kubernetes.md'],
 ])('a search for "%s" in the index leads to %s', (term, page) => {
   const rows = readFileSync(`${root}docs/README.md`, 'utf8').split('\n');
   expect(rows.find((row) => row.includes(`(${page})`))).toContain(term);

@@ -1,12 +1,12 @@
 // Follows docs/operations/deploy.md on one machine: its cluster file, its certificates, the command of its
 // systemd unit, and its final check.
 
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { until } from '../waiting.js';
-import { blocksOf, readPage } from './doc-examples.js';
+import { blocksOf, readPage, root } from './doc-examples.js';
 import { cleanUpAll, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 afterAll(cleanUpAll);
@@ -18,7 +18,7 @@ test('the steps of docs/operations/deploy.md give a cluster that tolerates one f
     .replace(/n(\d)\.example:7401/g, (_, digit: string) => `127.0.0.1:${ports[Number(digit) - 1]}`)
     .replace(/\/(etc|var\/lib)\/kvorum/g, cwd);
   writeFileSync(join(cwd, 'cluster.json'), blocksOf(page, 'json')[0] ?? '');
-  const [, certificates = [], check = []] = blocksOf(page, 'sh').map((block) =>
+  const [, certificates = [], , check = []] = blocksOf(page, 'sh').map((block) =>
     block
       .trim()
       .split('\n')
@@ -29,7 +29,8 @@ test('the steps of docs/operations/deploy.md give a cluster that tolerates one f
     const { code, stderr } = await runCommand(message.slice(2), { cwd });
     expect(code, stderr).toBe(0);
   }
-  const [, start = ''] = /^ExecStart=\S+ (.*)$/m.exec(page) ?? [];
+  const unit = readFileSync(join(root, 'deploy/systemd/kvorum@.service'), 'utf8');
+  const [, start = ''] = /^ExecStart=\S+ (.*)$/m.exec(unit.replace(/\/(etc|var\/lib)\/kvorum/g, cwd)) ?? [];
   const nodes = ['n1', 'n2', 'n3'].map((id) => startCommand(start.replaceAll('%i', id).split(' ')));
   for (const node of nodes) await untilPrints(node, /started as a cluster member/);
 

@@ -6,6 +6,7 @@ import { accessMutants } from './access.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
+import { deploymentMutants } from './deployment.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...electionMutants,
   ...replicationMutants,
   ...diskMutants,
+  ...deploymentMutants,
   ...memoryMutants,
   ...serviceMutants,
   ...readLevelMutants,

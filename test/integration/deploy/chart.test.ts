@@ -1,0 +1,94 @@
+// What the Helm chart renders, and which values it rejects. `chart-on-server.ts` has the checks that need
+// kube-apiserver.
+
+import { afterAll, expect, test } from 'vitest';
+import { parseClusterConfig } from '../../../src/server/config/cluster-file.js';
+import { cleanUpAll } from '../../e2e/processes.js';
+import { describeWithProgram } from '../programs.js';
+import { chartPath, render, runHelm, statefulSetOf, template, type Manifest } from './chart.js';
+
+afterAll(cleanUpAll);
+
+const specsOf = (manifests: readonly Manifest[], wanted: string): unknown[] =>
+  manifests.filter(({ kind }) => kind === wanted).map(({ spec }) => spec);
+
+describeWithProgram('helm', 'the chart', (helm) => {
+  test('passes helm lint', async () => {
+    const { code, stdout, stderr } = await runHelm(helm, ['lint', '--strict', chartPath]);
+    expect(code, stdout + stderr).toBe(0);
+    // Lint only logs a template's `fail`.
+    expect(stderr).not.toContain('fail');
+  });
+
+  test('lets unready pods find each other, and allows one disruption', async () => {
+    const manifests = await render(helm);
+    expect(statefulSetOf(manifests)).toMatchObject({
+      podManagementPolicy: 'Parallel',
+      serviceName: 'kvorum-peers',
+      template: { spec: { containers: [{ securityContext: { readOnlyRootFilesystem: true } }] } },
+    });
+    expect(manifests.find(({ metadata }) => metadata.name === 'kvorum-peers')?.spec).toMatchObject({
+      clusterIP: 'None',
+      publishNotReadyAddresses: true,
+    });
+    expect(specsOf(manifests, 'PodDisruptionBudget')).toMatchObject([{ maxUnavailable: 1 }]);
+  });
+
+  test('passes settings through, and restarts the pods only for those', async () => {
+    const settings = { wal: { quotaBytes: 2 ** 34 }, etcd: { enabled: false }, leaderLease: true };
+    const manifests = await render(helm, { settings });
+    const file = manifests.find(({ kind }) => kind === 'ConfigMap')?.data?.['cluster.json'] ?? '';
+    expect(parseClusterConfig(JSON.parse(file), 'chart')).toMatchObject({
+      node: { wal: settings.wal, leaderLease: true },
+      etcd: settings.etcd,
+    });
+    const denying = await render(helm, { tls: { denied: ['kvorum://kvorum/user/orders'] } });
+    const plain = await render(helm);
+    expect(statefulSetOf(manifests).template).not.toEqual(statefulSetOf(plain).template);
+    expect(statefulSetOf(denying).template).toEqual(statefulSetOf(plain).template);
+  });
+
+  test('has cert-manager issue the secrets that the pods mount', async () => {
+    const manifests = await render(helm, {
+      replicas: 5,
+      clusterName: 'shop',
+      tls: { issuerRef: { name: 'ca' } },
+    });
+    expect(specsOf(manifests, 'Certificate')).toMatchObject([
+      ...[0, 1, 2, 3, 4].map((n) => ({
+        secretName: `kvorum-${n}-tls`,
+        uris: [`kvorum://shop/node/kvorum-${n}`],
+      })),
+      {
+        secretName: 'kvorum-client-tls',
+        uris: ['kvorum://shop/user/admin'],
+        usages: ['digital signature', 'client auth'],
+      },
+    ]);
+  });
+
+  test.each([
+    [{ replicas: 1 }, 'replicas must be 3, 5 or 7, not 1'],
+    [{ replicas: 4 }, 'replicas must be 3, 5 or 7, not 4'],
+    [{ replicas: 'three' }, 'replicas'],
+    [{ replicaCount: 3 }, 'replicaCount'],
+    [{ fullnameOverride: 'a.b' }, 'the name "a.b" must be at most 52'],
+    [{ fullnameOverride: 'a'.repeat(53) }, 'must be at most 52'],
+    [{ clusterName: 'a/b' }, 'clusterName'],
+    [{ ports: { health: 7401 } }, 'are both 7401'],
+    [{ persistence: { size: '20GB' } }, 'size'],
+    [{ resources: { limits: { memory: '1GB' } } }, 'memory'],
+    [{ tls: { enabled: false } }, 'set insecure=true'],
+    [{ tls: { clients: 'none' } }, 'set insecure=true'],
+    [{ insecure: true, tls: { enabled: false, issuerRef: { name: 'ca' } } }, 'have no effect'],
+    [{ tls: { denied: ['kvorum://other/user/orders'] } }, 'tls.denied has the entry'],
+    [{ settings: { members: [] } }, 'settings.members is written by the chart'],
+    [{ settings: { raft: { heartbeatMs: 50 } } }, 'heartbeatMs'],
+    [{ settings: { raft: { heartbeatIntervalMs: 0 } } }, 'heartbeatIntervalMs'],
+    [{ extraArgs: ['--data-dir=/data'] }, 'extraArgs must not contain --data-dir'],
+    [{ extraEnv: [{ name: 'KVORUM_NODE', value: 'n1' }] }, 'extraEnv must not set KVORUM_NODE'],
+    [{ podLabels: { 'app.kubernetes.io/name': 'x' } }, 'podLabels must not set'],
+  ])('rejects %j', async (values, message) => {
+    expect(await template(helm, values)).toMatchObject({ code: 1, stderr: expect.stringContaining(message) });
+  });
+});
