@@ -168,7 +168,7 @@ describe('a client without a certificate', () => {
     ['another host', /it is valid for URI:.*DNS:db1.shop, not for 127.0.0.1;/, tls, () => node],
     ['another name', /not for db2.shop;/, { ...tls, servername: 'db2.shop' }, () => node],
     [
-      'a URI that names nobody',
+      'a URI without a name',
       /names neither a node nor a user;/,
       tls,
       () => {

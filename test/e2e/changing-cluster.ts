@@ -139,7 +139,7 @@ export async function untilVoters(client: KvorumClient, names: readonly string[]
     const ids = last.filter(({ role }) => role === 'voter').map(({ id }) => id.replace(/\..*/, ''));
     return ids.sort().join() === wanted && last.length === names.length;
   };
-  await until(vote, `${wanted} to vote, and nobody else`, () => last);
+  await until(vote, `exactly ${wanted} to be voters`, () => last);
   // Under continuous writes, the nodes are never all at the same index.
   const committed = Math.max(...(await client.status()).nodes.map(({ commitIndex = 0 }) => commitIndex));
   const follow = async (): Promise<boolean> => {

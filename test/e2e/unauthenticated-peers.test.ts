@@ -71,7 +71,7 @@ function filesBelow(directory: string): string[] {
 }
 
 test.each([
-  ['learns nothing, changes nothing and disturbs nobody', false],
+  ['learns nothing, changes nothing and disrupts no member', false],
   ['is not even heard where members have certificates', true],
 ])('an unauthenticated connection to the peer port %s', async (_what, tls) => {
   let output = '';

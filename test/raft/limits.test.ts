@@ -128,7 +128,7 @@ describe('entries read from disk', () => {
     cluster.now += 50;
     cluster.step('n1', { kind: 'timeout' });
     while (cluster.member('n1').toRead.length === 0) {
-      if (cluster.deliver() === undefined && !cluster.persist('n3')) throw new Error('nobody reads');
+      if (cluster.deliver() === undefined && !cluster.persist('n3')) throw new Error('no message or WAL write is pending');
     }
     return cluster;
   }
@@ -203,7 +203,7 @@ describe('entries read from disk', () => {
     cluster.step('n3', { kind: 'entriesRead', reader: { for: 'apply' }, entries: [] });
     const { currentTerm } = cluster.raft('n3');
     cluster.pass(5_000);
-    expect(cluster.raft('n3').currentTerm, 'nobody has stood for election').toBe(currentTerm);
+    expect(cluster.raft('n3').currentTerm, 'no election has started').toBe(currentTerm);
     expect(cluster.member('n3').applied.length).toBe(21);
   });
 

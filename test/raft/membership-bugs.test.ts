@@ -25,7 +25,7 @@ function restart(cluster: VirtualCluster, nodes: readonly NodeId[]): void {
 function expectAgreement(cluster: VirtualCluster, voters: readonly NodeId[]): void {
   cluster.passes = () => true;
   cluster.pass(5_000);
-  const leader = cluster.leader ?? expect.fail('somebody leads');
+  const leader = cluster.leader ?? expect.fail('there is no leader');
   expect(voters).toContain(leader.nodeId);
   cluster.propose(leader.nodeId, 'last');
   cluster.pass(200);

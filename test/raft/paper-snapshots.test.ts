@@ -320,7 +320,7 @@ describe('a follower that needs truncated entries', () => {
   });
 
   it.each([
-    ['nobody, when all need snapshots', [] as string[], false],
+    ['no follower, when all need snapshots', [] as string[], false],
     ['a member that is not heard rather than one that needs a snapshot', ['n2'], true],
   ])('§3.10: is not chosen as the transfer target, which is %s', (_what, down, isTransferring) => {
     const leader = { terms: [1, 1, 1, 1], currentTerm: 1, baseIndex: 3 };

@@ -1,26 +1,26 @@
-// Runs a scenario file: blocks of commands, a line `----`, and below it the trace that they gave. The runner
-// keeps the commands and writes the traces anew; a test compares the two. Regenerate with `vitest -u`, and
-// only commit a changed trace if you understand why it changed.
+// Runs a scenario file. Each block has commands, a line `----`, and the trace that the commands produce. The
+// runner keeps the commands and regenerates the traces, and a test compares the result with the file. Update
+// the files with `vitest -u`, and commit a changed trace only if you understand why it changed.
 //
-//   log NODE TERM... [term T] [commit C] [base B] before `cluster`: a log on disk, truncated and applied
-//   through B
+//   log NODE TERM... [term T] [commit C] [base B]   before `cluster`: an initial log, compacted through B
 //   cluster NODE... [learner NODE] [KEY=N]  starts the members; KEY is a field of RaftConfig
-//   disks slow | fast                       units wait for `persist`, or are durable when all comes to rest
-//   timeout NODE                            time passes until its deadline; only this one is told
-//   wait MS | pass MS                       time passes; nobody is told | everybody is, and all comes to rest
+//   disks slow | fast                       WAL writes wait for `persist`, or complete automatically
+//   timeout NODE                            advances time to the node's deadline and fires only its timer
+//   wait MS                                 advances time without firing timers
+//   pass MS                                 advances time, fires all timers and runs until idle
 //   propose NODE TEXT... | read NODE ID | transfer NODE [TO] | down NODE PEER | up NODE PEER      inputs
-//   deliver | drop | duplicate [A->B] [KIND] [all]     the oldest such message, or all that are there now
-//   persist NODE [COUNT|all] | apply NODE | fetch NODE   the disk, the state machine, a read of entries
-//   truncate NODE INDEX                     its store has everything through there: the log forgets it
-//   snapshots slow | fast                   sendings wait for `snapshot`, or are done when all comes to rest
-//   snapshot FROM->TO [lost]                the oldest such sending that was asked for ends
-//   damage NODE [store]                     its log is lost, and its store with it unless it is named
-//   hello NODE PEER... | recover NODE       it hears the others' terms, and takes part again, without a vote
-//   catchup NODE ID asks how far it must come (read ID), or votes again if it has come there
-//   cut A->B... | isolate NODE | heal       links that drop everything from now on
+//   deliver | drop | duplicate [A->B] [KIND] [all]     the oldest matching message, or all of them
+//   persist NODE [COUNT|all] | apply NODE | fetch NODE   completes WAL writes, an apply, or a log read
+//   truncate NODE INDEX                     compacts the log through INDEX
+//   snapshots slow | fast                   transfers wait for `snapshot`, or complete automatically
+//   snapshot FROM->TO [lost]                completes or fails the oldest matching transfer
+//   damage NODE [store]                     loses the log, and the store too unless `store` is given
+//   hello NODE PEER... | recover NODE       learns the peers' terms, then rejoins without voting
+//   catchup NODE ID                         requests the index to reach (read ID), or resumes voting there
+//   cut A->B... | isolate NODE | heal       drops all later messages on these links, or restores them
 //   crash NODE | restart NODE | stabilize
-//   quiet on | off                          no trace of the steps
-//   status | network | logs                 logs: the terms of the entries of each running member
+//   quiet on | off                          omits the steps from the trace
+//   status | network | logs                 logs: the entry terms of each running member
 
 import type { RaftConfig } from '../../src/raft/config.js';
 import type { Message } from '../../src/raft/messages.js';

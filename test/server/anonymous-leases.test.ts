@@ -58,7 +58,7 @@ test('anonymous leases are revoked with their keys, and those of users stay', as
   const after = await start('required');
   closers.push(() => after.stop());
   await using client = await connect({ endpoints, tls, timeoutMs: waitTimeoutMs });
-  await until(async () => (await client.get('anybody')) === undefined, 'the end of a lease of nobody');
+  await until(async () => (await client.get('anybody')) === undefined, 'the anonymous lease to end');
   expect((await client.get('orders'))?.text()).toBe('here');
   expect(await client.leases()).toHaveLength(1);
 });

@@ -29,7 +29,7 @@ describe('a lease', () => {
 
   test.each([
     ['the monotonic clock stood still', 1, 300],
-    ['it stood still while nobody looked, for long', 1, 3_600_000],
+    ['it stood still for long between two checks', 1, 3_600_000],
     ['the wall clock was set back', 1, -5_000],
   ])('is suspended for one full lease duration after %s', (_what, monotonicMs, wallMs) => {
     const { guard, pass } = world();

@@ -135,7 +135,7 @@ describe('a response that cannot be encoded', () => {
     ['because the encoder throws', throwing, 'INTERNAL', /broken encoder/],
     ['because it is too large', tooLarge, 'TOO_LARGE', /over the limit of 4194304/],
   ] as const) {
-    test(`${name} is an error to its caller, and nobody else notices`, () => {
+    test(`${name} is an error to its caller, and affects no other caller`, () => {
       const world = new ClientsWorld();
       world.connect(1);
       world.connect(2);

@@ -68,7 +68,7 @@ describe('a member with a diverged state', () => {
     stage.until(() => false, 3_000);
     expect(stage.reported('stateHashesDiffer')).toEqual([]);
     const wrong = machines.find((machine) => (machine === stage.leader) === isLeader);
-    if (wrong === undefined) throw new Error('there is nobody to spoil');
+    if (wrong === undefined) throw new Error('there is no node to corrupt');
     stage.spoil(wrong);
     expect(stage.until(() => stage.reported('damageNoted').length > 0)).toBe(true);
     // The divergence is recorded for the next start before anything else happens, and the node stops serving.

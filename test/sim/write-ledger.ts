@@ -69,7 +69,7 @@ export class WriteLedger {
     );
     const written = new Set(this.writes.map(nameOf));
     const invented = versions.filter((version) => !written.has(nameOf(version)));
-    return [...wrong, ...invented.map((version) => `nobody wrote ${JSON.stringify(version)}`)];
+    return [...wrong, ...invented.map((version) => `no client wrote ${JSON.stringify(version)}`)];
   }
 
   private checkWrite(write: Write, found: readonly Version[], raisedBy: number): string[] {

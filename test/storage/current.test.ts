@@ -178,7 +178,7 @@ describe('the corruption marker', () => {
     expect(corruptionOf(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
     // A newer format is not corruption, and removing the data would destroy it.
     expect(corruptionOf(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
-    expect(corruptionOf(new KvorumError('CORRUPT', 'an entry that nobody can read'), first)).toBeUndefined();
+    expect(corruptionOf(new KvorumError('CORRUPT', 'an unreadable entry'), first)).toBeUndefined();
     expect(
       corruptionOf(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first),
     ).toBeUndefined();

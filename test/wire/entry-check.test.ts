@@ -164,7 +164,7 @@ describe('an entry', () => {
     ['around a command of the leader', withTag(expire, '\x01ada'), /which only client commands may have/],
     ['of another kind', withTag(put, '\x03ada'), /its principal tag has the unknown kind 3/],
     ['with a truncated authorization', withTag(put, '\x02ada'), /its authorization is truncated/],
-    ['of nobody', withTag(put, '\x01'), /its principal tag has an empty name/],
+    ['with an empty name', withTag(put, '\x01'), /its principal tag has an empty name/],
     [
       'that is too long',
       withTag(put, `\x01${'u'.repeat(161)}`),

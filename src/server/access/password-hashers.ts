@@ -1,4 +1,4 @@
-// Hashes the password of a login. There are two implementations of one interface.
+// Hashes the password of a login: on the thread pool in a real node, and synchronously in the simulator.
 
 import type { ByteString } from '../../base/bytes.js';
 import { hashPassword, hashPasswordSync } from '../../certificates/passwords.js';

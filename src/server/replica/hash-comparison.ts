@@ -10,7 +10,7 @@
 // Hashes are compared only for the same format level and entry term. A member with a different entry at the
 // index has a different history rather than a wrong state. The Raft core detects that
 // (raft/divergence.ts), and such data must not be replaced, since it may be the only copy. The comparison
-// restarts when a member switches stores. Pure, apart from its host.
+// restarts when a member switches stores. All side effects go through `host`.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex, Term } from '../../raft/types.js';

@@ -1,6 +1,6 @@
 // Divides the process's file descriptors: first the node's essential needs, then unauthenticated connections
 // and clients. The total must never exceed the limit, because a node that cannot open its log stops and drops
-// its clients. Pure, so that tests can try every limit.
+// its clients. It has no side effects, so tests can try every limit.
 
 import { KvorumError } from '../../base/errors.js';
 import { spareDescriptors } from '../../storage/disk/descriptors.js';

@@ -1,7 +1,7 @@
 // Shrinks a failing plan by delta debugging. It removes faults, operations, clients, machines and the end of
 // the run, and then simplifies what remains, as long as the same invariant is violated. Each candidate is
 // run; because a removal can shift the timing that a failure depends on, a passing one is also tried with
-// other seeds. Pure: the caller sets any time limit.
+// other seeds. It reads no clock: the caller sets any time limit.
 //
 // Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input".
 
