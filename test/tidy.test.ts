@@ -82,9 +82,10 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   },
   kit: { code: ['base', 'client'], modules: ['node:crypto'] },
   gateway: {
-    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'client'],
+    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'client', 'kit'],
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
+  console: { code: [], files: ['src/base/assert.ts'], modules: ['preact', '@preact/signals', 'uplot'] },
   sim: {
     code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'gateway'],
     modules: [],
@@ -107,6 +108,7 @@ const entryPoints = [
   'src/sim/index.ts',
   // Inlined into the chaos report and run by the browser.
   'src/chaos/report/timeline.js',
+  'src/console/main.tsx',
   'src/cli/main.ts',
   'src/cli/children/watchdog-process.ts',
 ];

@@ -46,6 +46,9 @@ export interface LocalClusterOptions {
   /** One line that a node wrote to stderr. */
   onLine?(nodeId: string, line: string): void;
   onExit?(nodeId: string, exit: NodeExit): void;
+  onStart?(nodeId: string): void;
+  /** A message that a node sent over its IPC channel. */
+  onMessage?(nodeId: string, message: unknown): void;
 }
 
 interface RunningNode {
@@ -151,6 +154,13 @@ export class LocalCluster {
     const entry: RunningNode = { child, ended, lastLines, expected: false };
     this.running.set(nodeId, entry);
     if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLines);
+    child.on('message', (message) => this.options.onMessage?.(nodeId, message));
+    this.options.onStart?.(nodeId);
+  }
+
+  /** Sends a message over a node's IPC channel. It is lost if the node is not running. */
+  send(nodeId: string, message: object): void {
+    this.running.get(nodeId)?.child.send(message, () => undefined);
   }
 
   isRunning(nodeId: string): boolean {

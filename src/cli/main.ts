@@ -39,6 +39,7 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['migration'], load: async () => (await import('./kit/migration.js')).addMigrationCommands },
   { names: ['status'], load: async () => (await import('./commands/status.js')).addStatusCommand },
   { names: ['doctor'], load: async () => (await import('./doctor/doctor.js')).addDoctorCommand },
+  { names: ['console'], load: async () => (await import('./commands/console.js')).addConsoleCommand },
   { names: ['member'], load: async () => (await import('./commands/member.js')).addMemberCommands },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.js')).addUpgradeCommand },
   {

@@ -12,9 +12,9 @@ export interface MountedAdapter {
 
 /**
  * Called before the node listens. An adapter attaches itself to `parts.listeners.network`, and reaches the store
- * only through `backend`.
+ * only through `backend`. `devOrigin` is where `kvorum dev` serves its fault controls, if it runs this node.
  */
-export function mountAdapters(backend: Backend, parts: NodeParts): MountedAdapter[] {
+export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: string): MountedAdapter[] {
   const { members, http: config } = parts.options.cluster;
   const addresses = members.map(({ address }) => address);
   const http = createHttpApi({
@@ -24,7 +24,18 @@ export function mountAdapters(backend: Backend, parts: NodeParts): MountedAdapte
     report: parts.report,
     responses: parts.metrics.httpResponses,
   });
-  if (config?.enabled !== false) parts.listeners.network.mount(apiPrefix, http.handle);
+  if (config?.enabled !== false) {
+    const { network } = parts.listeners;
+    const page = {
+      nodeId: parts.options.nodeId,
+      devOrigin: parts.options.cluster.tls ? undefined : devOrigin,
+    };
+    network.mount(apiPrefix, http.handle);
+    network.mount('/console', async (request) => {
+      const { servePage } = await import('./console/pages.js');
+      return servePage(request, http.browserRules, page);
+    });
+  }
   const adapters: MountedAdapter[] = [mountEtcdApi(backend, parts), http];
   return adapters;
 }

@@ -5,6 +5,7 @@ import type { Clock, Entropy, Timers } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/client.js';
 import type { EngineRequest, EngineResponses } from '../client/engine/requests.js';
+import type { UserPermissions } from '../kv/access/permissions.js';
 import type { Revision } from '../kv/commands.js';
 import type { Requester } from '../server/access/authorizer.js';
 import type { Rights } from '../server/access/rights.js';
@@ -195,6 +196,9 @@ export interface Backend {
 
   /** Whether access control is on, as this node knows it. It may be `undefined` while the node is not a running member. */
   isAccessEnabled(): boolean | undefined;
+
+  /** What the principal's roles allow, as this node knows it; `undefined` if it is not a user. */
+  permissionsOf(principal: Principal): UserPermissions | undefined;
 
   /** Cheap enough for every request. `undefined` while the node is not a running member. */
   cluster(): ClusterInfo | undefined;

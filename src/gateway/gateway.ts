@@ -130,6 +130,10 @@ export class Gateway implements Backend {
     return this.context.node.access.isEnabled;
   }
 
+  permissionsOf(principal: Principal): ReturnType<Backend['permissionsOf']> {
+    return this.context.node.access.permissionsOf(principal);
+  }
+
   cluster(): ClusterInfo | undefined {
     const { node } = this.context;
     const hello = node.serverHello();

@@ -4,6 +4,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { startNode, type RunningServer, type ServerOptions } from '../server/server.js';
 import { startAccessRecovery } from './access-recovery.js';
 import { mountAdapters } from './adapters.js';
+import type { DevExtension } from './console/dev-link.js';
 import { Gateway } from './gateway.js';
 
 /**
@@ -22,9 +23,15 @@ import { Gateway } from './gateway.js';
  * ```
  */
 export function startServer(given: ServerOptions): Promise<RunningServer> {
+  return startWithAdapters(given);
+}
+
+/** `startServer`, with an extension for a node that `kvorum dev` runs. */
+export function startWithAdapters(given: ServerOptions, dev?: DevExtension): Promise<RunningServer> {
   return startNode(given, (parts) => {
     const gateway = new Gateway({ node: parts.node, env: parts.env });
-    const adapters = mountAdapters(gateway, parts);
+    const adapters = mountAdapters(gateway, parts, dev?.origin);
+    if (dev !== undefined) adapters.push(dev.mount(gateway, parts.listeners.network));
     if (given.recoverAccess === true) adapters.push(startAccessRecovery(gateway, parts));
     return {
       stop: async () => {

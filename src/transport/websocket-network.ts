@@ -62,6 +62,7 @@ export class WebSocketNetwork implements Network {
   private readonly webSockets = new Set<WebSocket>();
   private readonly livenessTimer: NodeJS.Timeout;
   private checkedGroup = 0;
+  private isIsolated = false;
   private stopping: Promise<void> | undefined;
 
   constructor(options: WebSocketNetworkOptions) {
@@ -219,6 +220,15 @@ export class WebSocketNetwork implements Network {
     setTimeout(() => this.dropUntrusted(security), delayMs + this.limits.dialTimeoutMs).unref();
   }
 
+  /** Cuts or restores all links to other members, for the partitions of `kvorum dev`. Clients stay connected. */
+  setIsolated(isIsolated: boolean): void {
+    this.isIsolated = isIsolated;
+    if (!isIsolated) return;
+    for (const link of [...this.links.values()]) {
+      if (link.inboundKind !== 'client') link.drop('kvorum dev has partitioned this node');
+    }
+  }
+
   /** Closes some unauthenticated connections when file descriptors run low. */
   shed(): void {
     this.listener.shed();
@@ -240,11 +250,7 @@ export class WebSocketNetwork implements Network {
 
   private accepted(kind: SlotKind, connection: Connection): void {
     const { webSocket, socket } = connection;
-    if (this.stopping !== undefined) {
-      webSocket.on('error', () => undefined);
-      webSocket.terminate();
-      return;
-    }
+    if (this.stopping !== undefined || (this.isIsolated && kind === 'member')) return discard(webSocket);
     const { clientBufferedBytesMax, peerBufferedBytesMax } = this.limits;
     const isClient = kind === 'client';
     const bufferedBytesMax = isClient ? clientBufferedBytesMax : peerBufferedBytesMax;
@@ -259,6 +265,10 @@ export class WebSocketNetwork implements Network {
   }
 
   private dialed(dialer: Dialer, connection: Connection): void {
+    if (this.isIsolated) {
+      discard(connection.webSocket);
+      return dialer.linkGone();
+    }
     const { peerBufferedBytesMax: bufferedBytesMax } = this.limits;
     const link = this.open({ ...connection, inboundKind: undefined, bufferedBytesMax });
     const older = [...this.dialedBy].find(([, owner]) => owner === dialer)?.[0];
@@ -365,4 +375,9 @@ export class WebSocketNetwork implements Network {
     );
     clearTimeout(timer);
   }
+}
+
+function discard(webSocket: WebSocket): void {
+  webSocket.on('error', () => undefined);
+  webSocket.terminate();
 }

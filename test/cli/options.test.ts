@@ -92,6 +92,7 @@ describe('parsing', () => {
       'service list',
       'migration status',
       'status',
+      'console',
       'doctor',
       'member list',
       'member promote',

@@ -1,6 +1,6 @@
 // Parses the files that the repository's rules apply to, and lists their imports.
 
-import { readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
@@ -36,7 +36,7 @@ export function locationOf(source: Source, node: ts.Node): string {
 export function repositorySources(): Source[] {
   return ['src', 'test'].flatMap((directory) =>
     readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' })
-      .filter((path) => /\.(ts|js)$/.test(path))
+      .filter((path) => /\.(tsx?|js)$/.test(path))
       .map((path) => parse(`${directory}/${path}`, readFileSync(posix.join(root, directory, path), 'utf8'))),
   );
 }
@@ -72,7 +72,8 @@ export function importsOf(source: Source): Import[] {
 /** The file a relative import names; `undefined` for packages and built-ins. */
 export function target(source: Source, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined;
-  return posix.join(posix.dirname(source.path), specifier).replace(/\.js$/, '.ts');
+  const path = posix.join(posix.dirname(source.path), specifier).replace(/\.js$/, '.ts');
+  return path.startsWith('src/console/') && existsSync(posix.join(root, `${path}x`)) ? `${path}x` : path;
 }
 
 /** The entry point `kvorum/server`. It keeps its published path, although it lies above the gateway. */

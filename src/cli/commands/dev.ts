@@ -5,6 +5,8 @@ import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type KvorumClient } from '../../client/index.js';
+import type { DevReport } from '../../gateway/console/dev-link.js';
+import type { LocalConsole } from '../../gateway/console/local-server.js';
 import { membersMax } from '../../server/config/members.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
@@ -17,6 +19,7 @@ import { integerParser } from '../terminal/options.js';
 import { paint, printMessage, writeLine } from '../terminal/output.js';
 import { commandPath, shortPath } from '../terminal/paths.js';
 import { Progress } from '../terminal/progress.js';
+import { DevFaults } from './dev-faults.js';
 import { DevMonitor, secondsSince, toleranceOf } from './dev-monitor.js';
 import { assessHealth, statusLines } from './status.js';
 
@@ -102,6 +105,8 @@ async function checkPortsFree(ports: readonly number[]): Promise<void> {
 /** One run of `dev`, from the first process to the last. */
 class DevSession {
   private readonly cluster: LocalCluster;
+  private readonly faults: DevFaults;
+  private localConsole: LocalConsole | undefined;
   private readonly startedAt = performance.now();
   private progress: Progress | undefined;
   private client: KvorumClient | undefined;
@@ -125,12 +130,17 @@ class DevSession {
       tls,
       onLine: (nodeId, line) => this.onLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
+      onStart: (nodeId) => this.faults.started(nodeId),
+      onMessage: (nodeId, message) => this.faults.reported(nodeId, message as DevReport),
+      flagsOf: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
+    this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
   }
 
   /** Resolves with the exit code when every node has ended. */
   async run(): Promise<number> {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => this.onSignal());
+    this.localConsole = await this.serveConsole();
     this.cluster.startAll();
     this.progress = new Progress(
       `starting ${this.cluster.nodes.length} nodes`,
@@ -142,11 +152,30 @@ class DevSession {
     this.monitor?.end();
     this.progress.end();
     stopListening();
+    this.localConsole.close();
     if (this.ready) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
     if (this.ready) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
     else if (this.stopCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
     return this.stopCode ?? exitCodes.ok;
+  }
+
+  /**
+   * Serves the fault controls, and the HTTP API for a page whose node is down. With TLS it serves the whole console,
+   * because a browser has no client certificate.
+   */
+  private async serveConsole(): Promise<LocalConsole> {
+    const { startLocalConsole } = await import('../../gateway/console/local-server.js');
+    const { endpoints, tls } = this.cluster;
+    const hosts = endpoints.flatMap((address) => [address, address.replace('127.0.0.1', 'localhost')]);
+    return startLocalConsole({
+      port: 0,
+      addresses: () => this.faults.addresses,
+      tls,
+      controls: this.faults,
+      origins: tls === undefined ? hosts.map((host) => `http://${host}`) : [],
+      onNextUrl: tls && ((url) => printMessage(`console for another tab: ${url}`)),
+    });
   }
 
   private async becomeReady(): Promise<void> {
@@ -175,6 +204,7 @@ class DevSession {
     return [
       `endpoints ${endpoints}`,
       `data in ${shortPath(this.cluster.directory)}`,
+      `console ${this.cluster.tls === undefined ? `http://${this.cluster.endpoints[0]}/console/` : this.localConsole?.url()}`,
       '',
       'try in another terminal:',
       ...this.variables(),
@@ -211,6 +241,7 @@ class DevSession {
   }
 
   private onExit(nodeId: string, exit: NodeExit): void {
+    this.faults.exited(nodeId);
     if (this.stopCode !== undefined) return;
     const how = exit.signal === null ? `with code ${exit.code}` : `by ${exit.signal}`;
     if (!this.ready) {
@@ -282,11 +313,13 @@ class DevSession {
   private restartDown(): void {
     const down = this.cluster.nodes.filter((node) => !this.cluster.isRunning(node.id));
     if (down.length === 0) printMessage('all nodes are running');
-    for (const node of down) {
-      printMessage(`restarting ${node.id}`);
-      this.cluster.start(node.id);
-      this.report(this.monitor?.afterStart(node.id));
-    }
+    for (const { id } of down) this.restart(id);
+  }
+
+  private restart(nodeId: string): void {
+    printMessage(`restarting ${nodeId}`);
+    this.cluster.start(nodeId);
+    this.report(this.monitor?.afterStart(nodeId));
   }
 
   private async showStatus(): Promise<void> {

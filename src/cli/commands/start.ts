@@ -31,6 +31,8 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
    * faults use.
    */
   readonly chaosFolder?: string;
+  /** Set by `kvorum dev`: the origin at which it serves its fault controls. */
+  readonly devOrigin?: string;
 }
 
 /**
@@ -105,6 +107,7 @@ export function addStartCommand(program: Command): void {
         .default('info'),
     )
     .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
+    .addOption(new Option('--dev-origin <origin>').hideHelp())
     .action(runStart);
   addBackupFlags(command);
 }
@@ -157,7 +160,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   });
   const tooFew = whyNotLoadable(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
-  const { startServer } = await loadServer();
+  const { startServer } = await loadServer(flags.devOrigin);
   const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(
     flags,
     stopping.signal,
@@ -263,12 +266,16 @@ function listenForStop(): Promise<void> {
  * Loads the server layer by layer. Node opens all new imports of a module graph concurrently, so a single
  * import would need more than `loadingFilesMin` file descriptors.
  */
-async function loadServer(): Promise<{ startServer: typeof StartServer }> {
+async function loadServer(devOrigin: string | undefined): Promise<{ startServer: typeof StartServer }> {
   await import('../../server/replica/replica.js');
   await import('../../server/services.js');
   await import('../../server/listeners.js');
   await import('../../server/node.js');
   await import('../../server/server.js');
   await import('../../gateway/gateway.js');
-  return import('../../gateway/start.js');
+  const server = await import('../../gateway/start.js');
+  if (devOrigin === undefined) return server;
+  if (process.send === undefined) throw new UsageError('--dev-origin is only for the nodes of kvorum dev');
+  const { devExtension } = await import('../../gateway/console/dev-link.js');
+  return { startServer: (options) => server.startWithAdapters(options, devExtension(devOrigin)) };
 }

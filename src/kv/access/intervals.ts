@@ -59,6 +59,11 @@ export class Intervals {
     return this.starts.length;
   }
 
+  /** The intervals, in key order. */
+  spans(): KeySpan[] {
+    return this.starts.map((start, at) => ({ start, end: this.ends[at] }));
+  }
+
   /** Whether every key of the range lies in the union. That holds for a range without keys. */
   covers({ start, end }: KeySpan): boolean {
     const { starts } = this;

@@ -4,6 +4,7 @@
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { userNameOf } from '../../kv/access/model.js';
+import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
 import { notRunningMessage } from '../api/dispatcher.js';
@@ -34,6 +35,11 @@ export class AccessService {
   /** As this node knows it. Without a replica, it is `undefined` unless access control was on before. */
   get isEnabled(): boolean | undefined {
     return this.gate()?.isEnabled ?? (this.marker.isSet ? true : undefined);
+  }
+
+  /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
+  permissionsOf({ name }: Principal): UserPermissions | undefined {
+    return this.gate()?.authorizer.table.permissions.of(name);
   }
 
   /** `address` is the client's, and empty for this machine. */

@@ -9,11 +9,17 @@ import { accessRoutes } from './access.js';
 import { changesRoute } from './changes.js';
 import { clusterRoutes } from './cluster.js';
 import { keyRoutes } from './keys.js';
+import { kitRoutes } from './kit.js';
 import { leaseRoutes } from './leases.js';
+import { lockListRoute } from './lock-list.js';
 import { lockRoutes } from './locks.js';
 import { loginRoutes } from './login.js';
 import { rangeRoutes } from './ranges.js';
+import { revisionsRoute } from './revisions.js';
+import { rightsRoutes } from './rights.js';
+import { tokenRoutes } from './tokens.js';
 import { transactionRoute } from './transactions.js';
+import { treeRoute } from './tree.js';
 import { watchRoute } from './watch.js';
 
 let document: Json | undefined;
@@ -33,12 +39,18 @@ export const routes: readonly Route[] = [
   ...keyRoutes,
   transactionRoute,
   ...rangeRoutes,
+  treeRoute,
+  revisionsRoute,
   watchRoute,
   changesRoute,
   ...leaseRoutes,
   ...lockRoutes,
+  lockListRoute,
   ...clusterRoutes,
   ...loginRoutes,
   ...accessRoutes,
+  ...tokenRoutes,
+  ...rightsRoutes,
+  ...kitRoutes,
   openApiRoute,
 ];

@@ -1,0 +1,107 @@
+// The fault controls of `kvorum dev`, and its timeline of terms and leaders. They live in the parent process, so
+// they work whichever nodes are down.
+
+import { assertNever } from '../../base/assert.js';
+import type { DevCommand, DevReport } from '../../gateway/console/dev-link.js';
+import type { Fault, FaultControls } from '../../gateway/console/local-server.js';
+import type { LocalCluster } from '../local-cluster.js';
+
+/** `waiting`: the node runs, but knows no leader. */
+type Role = 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';
+
+/** A node's state from `atMs` until its next sample. */
+interface Sample {
+  readonly atMs: number;
+  readonly node: string;
+  readonly role: Role;
+  readonly term: number;
+  readonly isPartitioned: boolean;
+}
+
+const samplesMax = 500;
+
+export class DevFaults implements FaultControls {
+  readonly nodeIds: readonly string[];
+  private readonly cluster: LocalCluster;
+  private readonly restart: (nodeId: string) => void;
+  private readonly report: (line: string) => void;
+  private readonly latest = new Map<string, Sample>();
+  private samples: Sample[] = [];
+
+  /** `restart` starts a stopped node, and `report` prints a line for the user. */
+  constructor(cluster: LocalCluster, restart: (nodeId: string) => void, report: (line: string) => void) {
+    this.nodeIds = cluster.nodes.map(({ id }) => id);
+    this.cluster = cluster;
+    this.restart = restart;
+    this.report = report;
+  }
+
+  /** The addresses of the nodes that are best placed to serve requests. */
+  get addresses(): string[] {
+    const rankOf = (id: string): number => {
+      const { role = 'stopped', isPartitioned = false } = this.latest.get(id) ?? {};
+      if (role === 'stopped' || role === 'starting') return 0;
+      return isPartitioned ? 1 : 2;
+    };
+    const best = Math.max(...this.nodeIds.map(rankOf));
+    return this.cluster.nodes.filter(({ id }) => rankOf(id) === best).map(({ address }) => address);
+  }
+
+  state(): object {
+    const nodes = this.nodeIds.flatMap((id) => this.latest.get(id) ?? []);
+    return { nowMs: Date.now(), nodes, timeline: this.samples };
+  }
+
+  inject(fault: Fault, nodeId: string): void {
+    switch (fault) {
+      case 'kill':
+        return this.cluster.signal(nodeId, 'SIGKILL');
+      case 'restart':
+        return this.cluster.isRunning(nodeId) ? undefined : this.restart(nodeId);
+      case 'partition':
+      case 'heal':
+        return this.setPartitioned(nodeId, fault === 'partition');
+      default:
+        return assertNever(fault);
+    }
+  }
+
+  started(nodeId: string): void {
+    this.record(nodeId, { role: 'starting' });
+  }
+
+  /** A partition ends with the process. */
+  exited(nodeId: string): void {
+    this.record(nodeId, { role: 'stopped', isPartitioned: false });
+  }
+
+  reported(nodeId: string, { term, leaderId }: DevReport): void {
+    const before = this.latest.get(nodeId);
+    // A node that is still starting may have missed the command.
+    if (before?.role === 'starting') this.send(nodeId, before.isPartitioned);
+    const role = leaderId === undefined ? 'waiting' : leaderId === nodeId ? 'leader' : 'follower';
+    this.record(nodeId, { role, term: Math.max(term, before?.term ?? 0) });
+  }
+
+  private setPartitioned(nodeId: string, isPartitioned: boolean): void {
+    if (!this.cluster.isRunning(nodeId) || this.latest.get(nodeId)?.isPartitioned === isPartitioned) return;
+    this.send(nodeId, isPartitioned);
+    this.record(nodeId, { isPartitioned });
+    this.report(isPartitioned ? `${nodeId} is cut off from the other nodes` : `${nodeId} is reconnected`);
+  }
+
+  private send(nodeId: string, isIsolated: boolean): void {
+    this.cluster.send(nodeId, { isIsolated } satisfies DevCommand);
+  }
+
+  private record(node: string, change: Partial<Sample>): void {
+    const before = this.latest.get(node) ?? { node, role: 'stopped', term: 0, isPartitioned: false };
+    const sample = { ...before, ...change, atMs: Date.now() };
+    this.latest.set(node, sample);
+    this.samples.push(sample);
+    if (this.samples.length <= samplesMax) return;
+    // A node's latest sample stays, however old it is.
+    const oldest = this.samples.find((one) => this.latest.get(one.node) !== one);
+    this.samples = this.samples.filter((one) => one !== oldest);
+  }
+}

@@ -1,0 +1,146 @@
+// Lists users and roles, and edits them as one JSON document. Saving fails if the table has changed meanwhile.
+
+import { signal } from '@preact/signals';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { getJson } from '../data/api.js';
+import { useLoad } from '../data/load.js';
+import { encode, fieldOf, showKey } from '../text/bytes.js';
+import { jsonCall } from '../text/curl.js';
+import { propose } from '../ui/action.js';
+import { Badge, Card, Empty, Notice, Result, Table, WriteButton } from '../ui/parts.js';
+import { DiffView } from '../ui/values.js';
+
+interface Grant {
+  readonly read?: boolean;
+  readonly write?: boolean;
+}
+
+interface AccessTable {
+  readonly version: number;
+  readonly users: readonly { name: string; roles: string[]; limits: object; hasPassword: boolean }[];
+  readonly roles: readonly { name: string; grants: Grant[]; verbs: string[] }[];
+}
+
+/** The text, and the version of the table that it started from. */
+const draft = signal<{ readonly text: string; readonly version: number } | undefined>(undefined);
+
+addEventListener('beforeunload', (event) => draft.value !== undefined && event.preventDefault());
+
+function documentOf({ users, roles }: AccessTable): string {
+  return JSON.stringify({ users: users.map(({ hasPassword: _, ...user }) => user), roles }, null, 2);
+}
+
+function describeGrant(grant: Grant): string {
+  const [key, prefix, start, end] = ['key', 'prefix', 'start', 'end'].map((name) => fieldOf(grant, name));
+  if (key !== undefined) return showKey(key);
+  return prefix === undefined ? `${showKey(start ?? '')} … ${showKey(end ?? '')}` : `${showKey(prefix)}*`;
+}
+
+export function Definitions(): VNode {
+  const loaded = useLoad((stop) => getJson<AccessTable>('/v1/access', {}, stop), [], { everyMs: 5_000 });
+  const table = loaded.data;
+  const edit = table && !draft.value && (
+    <WriteButton onClick={() => (draft.value = { text: documentOf(table), version: table.version })}>
+      Edit users and roles
+    </WriteButton>
+  );
+  return (
+    <Card title="Users and roles" tools={edit}>
+      <Result of={loaded}>
+        {(data) => (draft.value ? <DocumentEditor table={data} {...draft.value} /> : <Tables table={data} />)}
+      </Result>
+    </Card>
+  );
+}
+
+function Tables({ table: { users, roles } }: { readonly table: AccessTable }): VNode {
+  if (users.length + roles.length === 0)
+    return <Empty title="No users or roles">Add them here, then run kvorum access enable.</Empty>;
+  return (
+    <div class="columns">
+      <Table head={['User', 'Roles', 'Password']}>
+        {users.map((user) => (
+          <tr key={user.name}>
+            <td>{user.name}</td>
+            <td>{user.roles.join(', ') || '–'}</td>
+            <td>{user.hasPassword ? 'Set' : 'None'}</td>
+          </tr>
+        ))}
+      </Table>
+      <Table head={['Role', 'Grants']}>
+        {roles.map(({ name, grants, verbs }) => (
+          <tr key={name}>
+            <td>{name}</td>
+            <td>
+              {grants.map((grant) => (
+                <div>
+                  <code>{describeGrant(grant)}</code> {grant.read && <Badge>read</Badge>}{' '}
+                  {grant.write && <Badge tone="warn">write</Badge>}
+                </div>
+              ))}
+              {verbs.map((verb) => (
+                <Badge tone="accent">{verb}</Badge>
+              ))}
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </div>
+  );
+}
+
+function DocumentEditor({
+  table,
+  text,
+  version,
+}: {
+  readonly table: AccessTable;
+  readonly text: string;
+  readonly version: number;
+}): VNode {
+  const [problem, setProblem] = useState('');
+  const review = (): void => {
+    try {
+      JSON.parse(text);
+    } catch (error) {
+      return setProblem(`The text is not JSON: ${(error as Error).message}`);
+    }
+    setProblem('');
+    const call = jsonCall('PUT', '/v1/access', {});
+    propose({
+      title: 'Save users and roles',
+      details: <DiffView before={encode(documentOf(table))} after={encode(text)} />,
+      call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },
+      verb: 'Save',
+      done: 'The users and roles were saved.',
+      onDone: () => (draft.value = undefined),
+    });
+  };
+  return (
+    <div class="editor">
+      <p class="muted">
+        A user is <code>{'{ "name": "ada", "roles": ["shop"] }'}</code>, and a role{' '}
+        <code>{'{ "name": "shop", "grants": [{ "prefix": "orders/", "read": true }] }'}</code>.
+      </p>
+      {version !== table.version && (
+        <Notice tone="warn">
+          The table has changed while you were editing. The review shows what your text would undo.
+        </Notice>
+      )}
+      <textarea
+        aria-label="Users and roles as JSON"
+        spellcheck={false}
+        value={text}
+        onInput={(event) => (draft.value = { text: event.currentTarget.value, version })}
+      />
+      {problem && <Notice tone="bad">{problem}</Notice>}
+      <footer>
+        <button onClick={() => (draft.value = undefined)}>Discard</button>
+        <WriteButton kind="primary" onClick={review}>
+          Review and save
+        </WriteButton>
+      </footer>
+    </div>
+  );
+}

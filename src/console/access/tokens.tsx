@@ -1,0 +1,130 @@
+// Lists, creates and revokes access tokens.
+
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { getJson } from '../data/api.js';
+import { useLoad } from '../data/load.js';
+import { isReadOnly } from '../data/session.js';
+import { visibleLines } from '../text/bytes.js';
+import { jsonCall } from '../text/curl.js';
+import { formatDuration, formatTime } from '../text/format.js';
+import { propose } from '../ui/action.js';
+import { Card, Form, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
+
+interface Token {
+  readonly id: string;
+  readonly user: string;
+  readonly note: string;
+  readonly isLogin: boolean;
+  readonly createdMs: number;
+  readonly expiresMs?: number;
+}
+
+const dayMs = 86_400_000;
+
+export function Tokens(): VNode {
+  const loaded = useLoad((stop) => getJson<{ tokens: Token[] }>('/v1/access/tokens', {}, stop), [], {
+    everyMs: 5_000,
+  });
+  return (
+    <Card title="Tokens">
+      <Result of={loaded}>
+        {({ tokens }) =>
+          tokens.length === 0 ? (
+            <p class="muted">No tokens.</p>
+          ) : (
+            <Table head={['ID', 'User', 'Note', 'Created', 'Expires', '']}>
+              {tokens.map((token) => (
+                <TokenRow key={token.id} token={token} />
+              ))}
+            </Table>
+          )
+        }
+      </Result>
+      <NewToken />
+    </Card>
+  );
+}
+
+function TokenRow({
+  token: { id, user, note, isLogin, createdMs, expiresMs },
+}: {
+  readonly token: Token;
+}): VNode {
+  const revoke = (): void =>
+    propose({
+      title: 'Revoke token',
+      details: (
+        <p>
+          This closes every connection of {user} that uses the token <Name text={id} />.
+        </p>
+      ),
+      call: { method: 'DELETE', path: `/v1/access/tokens/${id}` },
+      verb: 'Revoke',
+      done: 'The token was revoked.',
+      isDangerous: true,
+    });
+  return (
+    <tr>
+      <td>
+        <Name text={id} />
+      </td>
+      <td>{user}</td>
+      <td>{isLogin ? <span class="muted">password login</span> : visibleLines(note)}</td>
+      <td>{formatTime(createdMs)}</td>
+      <td>{expiresMs === undefined ? 'Never' : formatTime(expiresMs)}</td>
+      <td class="actions">
+        <WriteButton kind="danger" onClick={revoke}>
+          Revoke
+        </WriteButton>
+      </td>
+    </tr>
+  );
+}
+
+function NewToken(): VNode {
+  const [secret, setSecret] = useState('');
+  const create = (field: (name: string) => string): void => {
+    const [user, note, ttlMs] = [field('user'), field('note'), Number(field('days')) * dayMs || undefined];
+    propose({
+      title: 'Create token',
+      details: (
+        <p>
+          The token has all rights of <Name text={user} />, and{' '}
+          {ttlMs ? `expires after ${formatDuration(ttlMs)}` : 'never expires'}.
+        </p>
+      ),
+      call: jsonCall('POST', '/v1/access/tokens', { user, note, ttlMs }),
+      verb: 'Create',
+      done: 'The token was created.',
+      onDone: ({ token }) => setSecret(String(token)),
+    });
+  };
+  return (
+    <>
+      <Form class="inline" onSubmit={create}>
+        <label>
+          User
+          <input name="user" required />
+        </label>
+        <label class="grow">
+          Note
+          <input name="note" />
+        </label>
+        <label>
+          Days valid
+          <input name="days" type="number" min={1} placeholder="no expiry" />
+        </label>
+        <button disabled={isReadOnly.value}>Create token</button>
+      </Form>
+      {secret && (
+        <Notice tone="good">
+          <span>
+            Copy the token now. It cannot be shown again: <code class="secret">{secret}</code>
+          </span>
+          <button onClick={() => setSecret('')}>Hide</button>
+        </Notice>
+      )}
+    </>
+  );
+}

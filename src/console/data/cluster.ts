@@ -1,0 +1,118 @@
+// Polls what every screen needs: the caller's rights, the cluster's status and, under `kvorum dev`, its faults.
+
+import { signal } from '@preact/signals';
+import { fieldOf } from '../text/bytes.js';
+import { fetchJson, getJson } from './api.js';
+import { keepLoaded, type Loaded } from './load.js';
+import { apiBase, config, ownBase, self, type Self } from './session.js';
+
+/** A node that is not reachable has only the first four fields. */
+export interface NodeReport {
+  readonly id: string;
+  readonly address: string;
+  readonly reachable: boolean;
+  readonly reason?: string;
+  readonly role?: string;
+  readonly state?: string;
+  readonly term?: number;
+  readonly commitIndex?: number;
+  readonly appliedIndex?: number;
+  readonly revision?: number;
+  readonly stateHash?: string;
+  readonly stateHashIndex?: number;
+  readonly version?: string;
+  readonly dbBytes?: number;
+  readonly logBytes?: number;
+  readonly diskFreeBytes?: number;
+  readonly spaceShortage?: string;
+  readonly difference?: string;
+  readonly trouble?: string;
+}
+
+export interface Status {
+  readonly clusterId: string | null;
+  readonly leader: string | null;
+  readonly term: number;
+  readonly learners: readonly string[] | null;
+  readonly hasQuorum: boolean | null;
+  readonly failuresTolerated: number | null;
+  readonly nodes: readonly NodeReport[];
+}
+
+export interface RateSample {
+  readonly atMs: number;
+  readonly revision: number;
+  readonly writesPerSecond: number | null;
+  readonly lag: number;
+}
+
+/** A node's state under `kvorum dev`, from `atMs` until its next sample. */
+export interface DevSample {
+  readonly atMs: number;
+  readonly node: string;
+  readonly role: 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';
+  readonly term: number;
+  readonly isPartitioned: boolean;
+}
+
+export interface DevState {
+  readonly nowMs: number;
+  readonly nodes: readonly DevSample[];
+  readonly timeline: readonly DevSample[];
+}
+
+const samplesMax = 300;
+
+export const status = signal<Loaded<Status>>({});
+export const rates = signal<readonly RateSample[]>([]);
+export const dev = signal<Loaded<DevState>>({});
+
+/** How many committed entries the node has not applied. */
+export function lagOf({ nodes }: Status, { appliedIndex }: NodeReport): number | undefined {
+  const committed = Math.max(...nodes.map(({ commitIndex = 0 }) => commitIndex));
+  return appliedIndex === undefined ? undefined : Math.max(0, committed - appliedIndex);
+}
+
+export function startPolling(): void {
+  keepLoaded(readSelf, ({ data }) => (self.value = data), { everyMs: 5_000 });
+  const readStatus = (stop: AbortSignal): Promise<Status> =>
+    getJson('/v1/status', { timeoutMs: 1_000 }, stop);
+  keepLoaded(readStatus, showStatus, { everyMs: 1_000 });
+  const { devOrigin } = config.value;
+  if (devOrigin === undefined) return;
+  const readDev = (stop: AbortSignal): Promise<DevState> =>
+    fetchJson({ path: '/console/dev' }, { base: devOrigin, signal: stop, token: '' });
+  keepLoaded(readDev, showDev, { everyMs: 400 });
+}
+
+async function readSelf(stop: AbortSignal): Promise<Self> {
+  const found = await getJson<Self>('/v1/access/self', {}, stop);
+  const readable = found.readable.map((span) => ({
+    start: fieldOf(span, 'start') ?? '',
+    end: fieldOf(span, 'end'),
+  }));
+  return { ...found, readable };
+}
+
+function showStatus(result: Loaded<Status>): void {
+  status.value = result;
+  const { data, error } = result;
+  if (data === undefined || error !== undefined || !data.nodes.some((node) => node.reachable)) return;
+  const [atMs, last] = [Date.now(), rates.value.at(-1)];
+  const revision = Math.max(...data.nodes.map((node) => node.revision ?? 0));
+  const writesPerSecond = last
+    ? Math.max(0, ((revision - last.revision) * 1_000) / (atMs - last.atMs))
+    : null;
+  const lag = Math.max(...data.nodes.map((node) => lagOf(data, node) ?? 0));
+  rates.value = [...rates.value, { atMs, revision, writesPerSecond, lag }].slice(-samplesMax);
+}
+
+/** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
+function showDev(result: Loaded<DevState>): void {
+  dev.value = result;
+  const { nodeId, devOrigin = ownBase } = config.value;
+  const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
+  const isLost =
+    own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
+  apiBase.value = isLost ? devOrigin : ownBase;
+}

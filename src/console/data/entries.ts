@@ -1,0 +1,75 @@
+// Reads keys, and builds the conditional writes that change them.
+
+import { bytesOf, fieldOf, type Bytes } from '../text/bytes.js';
+import type { ApiCall, Query } from '../text/curl.js';
+import { ApiError, getJson, send } from './api.js';
+
+export interface Entry {
+  readonly key: Bytes;
+  readonly value: Bytes;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  /** 0 if the key has no lease. */
+  readonly leaseId: number;
+}
+
+export interface TreeChild {
+  readonly key: Bytes;
+  readonly isDirectory: boolean;
+  readonly modRevision?: number;
+  readonly leaseId?: number;
+  readonly valueBytes?: number;
+  readonly previewBase64?: string;
+}
+
+export function entryOf(json: object): Entry {
+  return { ...(json as Entry), key: fieldOf(json, 'key') ?? '', value: fieldOf(json, 'value') ?? '' };
+}
+
+/** `null` if the key does not exist. */
+export async function readEntry(key: Bytes, signal: AbortSignal): Promise<Entry | null> {
+  try {
+    const response = await send({ path: '/v1/kv', query: { key } }, { signal });
+    const numberOf = (name: string): number => Number(/\d+/.exec(response.headers.get(name) ?? '')?.[0] ?? 0);
+    return {
+      key,
+      value: bytesOf(new Uint8Array(await response.arrayBuffer())),
+      createRevision: numberOf('kvorum-create-revision'),
+      modRevision: numberOf('etag'),
+      version: numberOf('kvorum-version'),
+      leaseId: numberOf('kvorum-lease'),
+    };
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return null;
+    throw error;
+  }
+}
+
+export async function readLevel(
+  query: Query,
+  signal: AbortSignal,
+): Promise<{ children: TreeChild[]; more: boolean }> {
+  const { children, more } = await getJson<{ children: TreeChild[]; more: boolean }>(
+    '/v1/tree',
+    query,
+    signal,
+  );
+  return { children: children.map((child) => ({ ...child, key: fieldOf(child, 'key') ?? '' })), more };
+}
+
+/** Writes the value only if the key is still as in `base`. The key keeps its lease. */
+export function putCall(key: Bytes, value: Bytes, base: Entry | null): ApiCall {
+  const headers = base === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${base.modRevision}"` };
+  return {
+    method: 'PUT',
+    path: '/v1/kv',
+    query: { key, lease: base?.leaseId || undefined },
+    headers,
+    body: value,
+  };
+}
+
+export function deleteCall({ key, modRevision }: Entry): ApiCall {
+  return { method: 'DELETE', path: '/v1/kv', query: { key }, headers: { 'If-Match': `"${modRevision}"` } };
+}

@@ -1,0 +1,96 @@
+// Keeps the result of a read up to date. A change only marks a result as stale, and each result has at most one
+// request in flight, so the page's work does not grow with the rate of writes.
+
+import { effect, signal } from '@preact/signals';
+import { useEffect, useState } from 'preact/hooks';
+import type { Bytes } from '../text/bytes.js';
+import { asApiError, type ApiError } from './api.js';
+import { apiBase, isVisible, rejection, token } from './session.js';
+
+/** After an error, `data` is still the last good result. Both are `undefined` during the first request. */
+export interface Loaded<T> {
+  readonly data?: T | undefined;
+  readonly error?: ApiError | undefined;
+}
+
+export interface LoadOptions {
+  readonly everyMs?: number;
+  /** Whether a change of this key makes the result stale. The screen must have a watch that covers the key. */
+  readonly dependsOn?: (key: Bytes) => boolean;
+  /** Keeps showing the previous result while that of new inputs is loaded. */
+  readonly keepsPrevious?: boolean;
+}
+
+const pauseMsMin = 200;
+const retryMs = 1_000;
+
+const epoch = signal(0);
+const listeners = new Set<(keys: readonly Bytes[]) => void>();
+
+export function reloadAll(): void {
+  epoch.value = epoch.peek() + 1;
+}
+
+export function notifyChanged(keys: readonly Bytes[]): void {
+  for (const listener of listeners) listener(keys);
+}
+
+/** Loads while the tab is visible and signed in, until the returned function is called. */
+export function keepLoaded<T>(
+  load: (signal: AbortSignal) => Promise<T>,
+  show: (result: Loaded<T>) => void,
+  { everyMs, dependsOn }: LoadOptions = {},
+): () => void {
+  const stopped = new AbortController();
+  let data: T | undefined;
+  let [isBusy, isStale] = [false, false];
+  let timer: number | undefined;
+  const run = async (): Promise<void> => {
+    isStale = true;
+    if (isBusy || stopped.signal.aborted || !isVisible.peek() || rejection.peek() !== undefined) return;
+    [isBusy, isStale] = [true, false];
+    clearTimeout(timer);
+    const startedMs = performance.now();
+    let error: ApiError | undefined;
+    try {
+      data = await load(stopped.signal);
+    } catch (cause) {
+      error = asApiError(cause);
+    }
+    if (stopped.signal.aborted) return;
+    show({ data, error });
+    const nextMs = everyMs ?? (error?.isTransient ? retryMs : undefined);
+    if (nextMs !== undefined) timer = setTimeout(() => void run(), nextMs);
+    // A slow read pauses for longer, so that a tab cannot keep a node busy.
+    const pauseMs = Math.min(retryMs, pauseMsMin + performance.now() - startedMs);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    isBusy = false;
+    if (isStale) void run();
+  };
+  const listener = (keys: readonly Bytes[]): void => {
+    if (!isStale && dependsOn !== undefined && keys.some(dependsOn)) void run();
+  };
+  listeners.add(listener);
+  const stopEffect = effect(() => {
+    void [epoch.value, apiBase.value, token.value, rejection.value, isVisible.value];
+    queueMicrotask(() => void run());
+  });
+  return () => {
+    stopped.abort();
+    stopEffect();
+    clearTimeout(timer);
+    listeners.delete(listener);
+  };
+}
+
+/** `inputs` are the values that `load` uses, and must be JSON. */
+export function useLoad<T>(
+  load: (signal: AbortSignal) => Promise<T>,
+  inputs: readonly unknown[],
+  options: LoadOptions = {},
+): Loaded<T> {
+  const id = JSON.stringify(inputs);
+  const [state, setState] = useState<Loaded<T> & { readonly id?: string }>({});
+  useEffect(() => keepLoaded(load, (result) => setState({ ...result, id }), options), [id]);
+  return state.id === id || options.keepsPrevious ? state : {};
+}

@@ -1,0 +1,55 @@
+// The state of this tab: how it was served, its credentials, and whether it may write. Credentials are kept in
+// `sessionStorage` and sent as headers. A cookie would go to every port of the host.
+
+import { effect, signal, type Signal } from '@preact/signals';
+import type { Span } from '../text/spans.js';
+
+/** The contents of `config.json`. */
+export interface PageConfig {
+  readonly nodeId?: string;
+  readonly devOrigin?: string;
+  readonly nodeOrigin?: string;
+  readonly needsSession?: boolean;
+}
+
+export interface Self {
+  readonly isEnabled: boolean;
+  readonly user: string;
+  readonly roles: readonly string[];
+  readonly readable: readonly Span[];
+}
+
+/** A signal that survives a reload, unless the browser blocks storage. */
+export function stored(storage: 'sessionStorage' | 'localStorage', name: string): Signal<string> {
+  const attempt = <T>(use: (store: Storage) => T): T | undefined => {
+    try {
+      return use(window[storage]);
+    } catch {
+      return undefined;
+    }
+  };
+  const state = signal(attempt((store) => store.getItem(name)) ?? '');
+  effect(() => {
+    const { value } = state;
+    attempt((store) => (value === '' ? store.removeItem(name) : store.setItem(name, value)));
+  });
+  return state;
+}
+
+/** The URL that `/v1` is appended to. It has a path behind a proxy that adds one. */
+export const ownBase = new URL('..', location.href).href.slice(0, -1);
+
+export const config = signal<PageConfig>({});
+/** Where requests go. It differs from `ownBase` while `kvorum dev` has stopped or cut off the page's node. */
+export const apiBase = signal(ownBase);
+export const token = stored('sessionStorage', 'kvorum-token');
+/** The session of `kvorum console`. */
+export const consoleSession = stored('sessionStorage', 'kvorum-session');
+export const self = signal<Self | undefined>(undefined);
+/** Why the node has rejected the credentials. Nothing is loaded until they are replaced. */
+export const rejection = signal<string | undefined>(undefined);
+export const isSignInOpen = signal(false);
+export const isReadOnly = signal(true);
+export const isVisible = signal(!document.hidden);
+
+document.addEventListener('visibilitychange', () => (isVisible.value = !document.hidden));

@@ -1,0 +1,47 @@
+// Unsaved edits. They live outside the components, so navigation, a lost node or a new sign-in cannot lose them.
+
+import { signal } from '@preact/signals';
+import type { Entry } from '../data/entries.js';
+import { setParameters } from '../data/route.js';
+import { editableText, encode, parseHex, showKey, toHex, type Bytes } from '../text/bytes.js';
+
+export interface Draft {
+  /** The key, as it is typed. */
+  readonly name: string;
+  readonly text: string;
+  readonly format: 'Text' | 'Hex';
+  /** The entry that the edit started from; `null` for a new key. */
+  readonly base: Entry | null;
+}
+
+/** The draft of a key that does not exist yet. No key is empty. */
+export const newKeyId = '';
+
+/** By key. */
+export const drafts = signal<ReadonlyMap<Bytes, Draft>>(new Map());
+
+addEventListener('beforeunload', (event) => drafts.value.size > 0 && event.preventDefault());
+
+export function setDraft(id: Bytes, draft: Draft | undefined): void {
+  const next = new Map(drafts.value);
+  if (draft === undefined) next.delete(id);
+  else next.set(id, draft);
+  drafts.value = next;
+}
+
+export function startEdit(base: Entry): void {
+  const text = editableText(base.value);
+  const format = text === undefined ? 'Hex' : 'Text';
+  setDraft(base.key, { name: showKey(base.key), text: text ?? toHex(base.value), format, base });
+}
+
+export function startNewKey(name: Bytes): void {
+  if (!drafts.value.has(newKeyId))
+    setDraft(newKeyId, { name: showKey(name), text: '', format: 'Text', base: null });
+  setParameters({ new: 1, key: undefined });
+}
+
+/** `undefined` if the text is not valid hex. */
+export function valueOf({ text, format }: Draft): Bytes | undefined {
+  return format === 'Hex' ? parseHex(text) : encode(text);
+}

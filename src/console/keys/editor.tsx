@@ -1,0 +1,128 @@
+// Edits a value. Saving shows the difference first, and is always a compare-and-swap. If another client has
+// written meanwhile, both versions are shown.
+
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { putCall, type Entry } from '../data/entries.js';
+import { setParameters } from '../data/route.js';
+import { editableText, parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { formatCount } from '../text/format.js';
+import { propose } from '../ui/action.js';
+import { Notice, Tabs, WriteButton } from '../ui/parts.js';
+import { DiffView, ValueView } from '../ui/values.js';
+import { newKeyId, setDraft, valueOf, type Draft } from './drafts.js';
+
+interface EditorProps {
+  readonly id: Bytes;
+  readonly draft: Draft;
+  /** The entry as it is stored; `undefined` while that is not known. */
+  readonly current: Entry | null | undefined;
+}
+
+const valueBytesMax = 1_048_576;
+const notHex = 'The text is not hex: write each byte as two digits from 0 to f.';
+
+export function Editor({ id, draft, current = draft.base }: EditorProps): VNode {
+  const [problem, setProblem] = useState<string | undefined>(undefined);
+  const hasConflict = current?.modRevision !== draft.base?.modRevision;
+  const review = (): void => setProblem(proposeSave(id, draft, current));
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) review();
+  };
+  return (
+    <div class="editor" onKeyDown={onKeyDown}>
+      {id === newKeyId && (
+        <label>
+          New key
+          <input
+            class="key"
+            value={draft.name}
+            spellcheck={false}
+            onInput={(event) => setDraft(id, { ...draft, name: event.currentTarget.value })}
+          />
+        </label>
+      )}
+      {hasConflict && <Conflict draft={draft} current={current} />}
+      <div class="columns">
+        <div class="value">
+          <div class="row">
+            <Tabs
+              label="Format"
+              options={['Text', 'Hex'] as const}
+              value={draft.format}
+              onChange={(format) => setProblem(convert(id, draft, format))}
+            />
+            <span class="muted">Your version</span>
+          </div>
+          <textarea
+            aria-label="Your version"
+            spellcheck={false}
+            value={draft.text}
+            onInput={(event) => setDraft(id, { ...draft, text: event.currentTarget.value })}
+          />
+        </div>
+        {hasConflict && current && <ValueView label="Stored version" value={current.value} />}
+      </div>
+      {problem && <Notice tone="bad">{problem}</Notice>}
+      <footer>
+        <button onClick={() => setDraft(id, undefined)}>Discard</button>
+        <WriteButton kind="primary" onClick={review}>
+          {hasConflict ? 'Review and overwrite' : 'Review and save'}
+        </WriteButton>
+      </footer>
+    </div>
+  );
+}
+
+function Conflict({ draft, current }: { readonly draft: Draft; readonly current: Entry | null }): VNode {
+  if (current === null)
+    return <Notice tone="warn">This key was deleted while you were editing. Saving creates it again.</Notice>;
+  if (current.value === valueOf(draft)) return <Notice tone="good">The key already has your value.</Notice>;
+  return (
+    <Notice tone="warn">
+      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Your version
+      is first, and the stored one second.
+    </Notice>
+  );
+}
+
+/** Returns the reason if the text cannot be converted. */
+function convert(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
+  const value = valueOf(draft);
+  if (value === undefined) return notHex;
+  const text = format === 'Hex' ? toHex(value) : editableText(value);
+  if (text === undefined)
+    return 'This value has control characters or is not UTF-8, so it can be edited only as hex.';
+  setDraft(id, { ...draft, text, format });
+  return undefined;
+}
+
+/** Returns the reason if the draft cannot be saved. */
+function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
+  const [key, value] = [id === newKeyId ? parseKey(draft.name) : id, valueOf(draft)];
+  if (key === '') return 'The key must not be empty.';
+  if (value === undefined) return notHex;
+  if (value.length > valueBytesMax)
+    return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
+  const condition =
+    base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
+  propose({
+    title: 'Save key',
+    details: (
+      <>
+        <p>
+          Writes <code>{showKey(key)}</code> if {condition}.
+        </p>
+        <DiffView before={base?.value} after={value} />
+      </>
+    ),
+    call: putCall(key, value, base),
+    verb: 'Save',
+    done: 'The key was saved.',
+    onDone: () => {
+      setDraft(id, undefined);
+      if (id === newKeyId) setParameters({ key, new: undefined });
+    },
+  });
+  return undefined;
+}

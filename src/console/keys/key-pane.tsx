@@ -1,0 +1,173 @@
+// The selected key: its live value, its editor and its past versions.
+
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { getJson } from '../data/api.js';
+import { deleteCall, entryOf, putCall, readEntry, type Entry } from '../data/entries.js';
+import { useLoad } from '../data/load.js';
+import { route, setParameters } from '../data/route.js';
+import { showKey, type Bytes } from '../text/bytes.js';
+import { formatBytes, formatCount } from '../text/format.js';
+import { CurlButton, propose } from '../ui/action.js';
+import { Badge, Empty, Facts, Result, Tabs, WriteButton } from '../ui/parts.js';
+import { DiffView, ValueView } from '../ui/values.js';
+import { drafts, startEdit, startNewKey } from './drafts.js';
+import { Editor } from './editor.js';
+
+const versionsPerPage = 20;
+
+export function KeyPane({ name }: { readonly name: Bytes }): VNode {
+  const loaded = useLoad((stop) => readEntry(name, stop), [name], { dependsOn: (key) => key === name });
+  const entry = loaded.data;
+  const draft = drafts.value.get(name);
+  const tab = route.value.parameters['tab'] === 'History' ? 'History' : 'Value';
+  return (
+    <>
+      <header>
+        <h2 class="key">{showKey(name)}</h2>
+        {!draft && (
+          <Tabs
+            label="View"
+            options={['Value', 'History']}
+            value={tab}
+            onChange={(next) => setParameters({ tab: next })}
+          />
+        )}
+      </header>
+      {draft ? (
+        <Editor id={name} draft={draft} current={entry} />
+      ) : (
+        <Result of={loaded}>
+          {(current) =>
+            tab === 'History' ? (
+              <Versions name={name} current={current} />
+            ) : (
+              <Current name={name} entry={current} />
+            )
+          }
+        </Result>
+      )}
+    </>
+  );
+}
+
+function Current({ name, entry }: { readonly name: Bytes; readonly entry: Entry | null }): VNode {
+  if (entry === null) {
+    return (
+      <Empty title="This key does not exist">
+        <WriteButton onClick={() => startNewKey(name)}>Create it</WriteButton>
+      </Empty>
+    );
+  }
+  const remove = (): void =>
+    propose({
+      title: 'Delete key',
+      details: (
+        <p>
+          Deletes <code>{showKey(name)}</code> if it is still at revision {formatCount(entry.modRevision)}.
+        </p>
+      ),
+      call: deleteCall(entry),
+      verb: 'Delete',
+      done: 'The key was deleted.',
+      isDangerous: true,
+    });
+  return (
+    <>
+      <Facts
+        facts={{
+          'Modified at revision': formatCount(entry.modRevision),
+          'Created at revision': formatCount(entry.createRevision),
+          Version: formatCount(entry.version),
+          Lease: entry.leaseId || 'None',
+        }}
+      />
+      <ValueView value={entry.value} />
+      <footer>
+        <CurlButton call={{ path: '/v1/kv', query: { key: name } }} />
+        <WriteButton kind="danger" onClick={remove}>
+          Delete
+        </WriteButton>
+        <WriteButton kind="primary" onClick={() => startEdit(entry)}>
+          Edit
+        </WriteButton>
+      </footer>
+    </>
+  );
+}
+
+interface History {
+  readonly changes: readonly { readonly revision: number; readonly entry: Entry | null }[];
+  readonly more: boolean;
+}
+
+async function readHistory(key: Bytes, revision: number | undefined, stop: AbortSignal): Promise<History> {
+  const { changes, more } = await getJson<History>(
+    '/v1/history',
+    { key, revision, limit: versionsPerPage },
+    stop,
+  );
+  return {
+    changes: changes.map((change) => ({ ...change, entry: change.entry && entryOf(change.entry) })),
+    more,
+  };
+}
+
+function Versions({ name, current }: { readonly name: Bytes; readonly current: Entry | null }): VNode {
+  const [upTo, setUpTo] = useState<number | undefined>(undefined);
+  const history = useLoad((stop) => readHistory(name, upTo, stop), [upTo], {
+    dependsOn: (key) => key === name,
+  });
+  const oldest = history.data?.changes.at(-1)?.revision ?? 0;
+  return (
+    <>
+      <Result of={history}>
+        {({ changes }) =>
+          changes.length === 0 ? (
+            <Empty title="No versions">This key was never written, or its history was compacted.</Empty>
+          ) : (
+            changes.map(({ revision, entry }, at) => (
+              <article key={revision} class="version" aria-label={`Revision ${revision}`}>
+                <div class="row">
+                  <strong>Revision {formatCount(revision)}</strong>
+                  <span class="muted">
+                    {entry && `version ${entry.version} · ${formatBytes(entry.value.length)}`}
+                  </span>
+                  {entry === null && <Badge tone="bad">deleted</Badge>}
+                  {revision === current?.modRevision ? (
+                    <Badge tone="good">current</Badge>
+                  ) : (
+                    entry && <WriteButton onClick={() => proposeRestore(entry, current)}>Restore</WriteButton>
+                  )}
+                </div>
+                {entry && <DiffView before={changes[at + 1]?.entry?.value} after={entry.value} />}
+              </article>
+            ))
+          )
+        }
+      </Result>
+      <footer>
+        {upTo !== undefined && <button onClick={() => setUpTo(undefined)}>Newest versions</button>}
+        {history.data?.more && <button onClick={() => setUpTo(oldest - 1)}>Older versions</button>}
+      </footer>
+    </>
+  );
+}
+
+function proposeRestore(old: Entry, current: Entry | null): void {
+  propose({
+    title: 'Restore version',
+    details: (
+      <>
+        <p>
+          Writes the value of revision {formatCount(old.modRevision)} to <code>{showKey(old.key)}</code> as a
+          new version, unless the key changes first.
+        </p>
+        <DiffView before={current?.value} after={old.value} />
+      </>
+    ),
+    call: putCall(old.key, old.value, current),
+    verb: 'Restore',
+    done: 'The version was restored.',
+  });
+}

@@ -1,0 +1,182 @@
+// The keys screen: a search field and the tree, beside the selected key or directory.
+
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { asApiError, getJson } from '../data/api.js';
+import { linkTo, route, setParameters } from '../data/route.js';
+import { self } from '../data/session.js';
+import { useWatch } from '../data/watch.js';
+import { parseKey, showKey, toField, type Bytes } from '../text/bytes.js';
+import { jsonCall } from '../text/curl.js';
+import { plural } from '../text/format.js';
+import { contains, describeSpan, readablePart, type Span } from '../text/spans.js';
+import { propose, showToast } from '../ui/action.js';
+import { Badge, Empty, Form, Heading, WriteButton } from '../ui/parts.js';
+import { drafts, newKeyId, startNewKey } from './drafts.js';
+import { Editor } from './editor.js';
+import { KeyPane } from './key-pane.js';
+import { Tree } from './tree.js';
+
+const typingPauseMs = 150;
+const nothingSelected = { key: undefined, directory: undefined, new: undefined, tab: undefined };
+
+export function KeysScreen(): VNode {
+  const readable = self.value?.readable;
+  if (readable !== undefined && readable.length > 0) return <Browser readable={readable} />;
+  return (
+    <>
+      <Heading title="Keys" about="Browse, watch and edit keys." />
+      {readable ? (
+        <Empty title="No readable keys">None of your roles grants read access to a key.</Empty>
+      ) : (
+        <p class="loading">Loading…</p>
+      )}
+    </>
+  );
+}
+
+function Browser({ readable }: { readonly readable: readonly Span[] }): VNode {
+  const { prefix: wanted = '', key, directory, near, new: isNew } = route.value.parameters;
+  // The one watch must cover the selected key.
+  const prefix = key === undefined || key.startsWith(wanted) ? wanted : '';
+  const span = readablePart(prefix, readable, key ?? near);
+  const isLive = useWatch(span);
+  const draft = isNew && drafts.value.get(newKeyId);
+  let pane = <Empty title="No key selected">Choose a key in the tree, or press / to search.</Empty>;
+  if (draft) pane = <Editor id={newKeyId} draft={draft} current={null} />;
+  else if (key !== undefined) pane = <KeyPane key={key} name={key} />;
+  else if (directory !== undefined) pane = <DirectoryPane prefix={directory} />;
+  return (
+    <>
+      <Heading title="Keys" about="Browse, watch and edit keys.">
+        <Badge tone={isLive ? 'good' : 'warn'}>{isLive ? 'Live' : 'Connecting…'}</Badge>
+        <WriteButton kind="primary" onClick={() => startNewKey(directory ?? prefix)}>
+          New key
+        </WriteButton>
+      </Heading>
+      <div class="split">
+        <section class="card browser" aria-label="Key tree">
+          <PrefixField label="Find a key or prefix" prefix={prefix} opensKey />
+          <Grants readable={readable} span={span} />
+          <UnsavedEdits />
+          <Tree prefix={prefix} span={span} />
+        </section>
+        <section class="card pane" aria-label="Selection">
+          {pane}
+        </section>
+      </div>
+    </>
+  );
+}
+
+/** Sets the parameter `prefix` as the user types. With `opensKey`, Enter opens the text as a key. */
+export function PrefixField(props: {
+  readonly label: string;
+  readonly prefix: Bytes;
+  readonly opensKey?: boolean;
+}): VNode {
+  const { label, prefix, opensKey } = props;
+  const [text, setText] = useState(showKey(prefix));
+  useEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : showKey(prefix))), [prefix]);
+  useEffect(() => {
+    if (parseKey(text) === prefix) return undefined;
+    const timer = setTimeout(
+      () => setParameters({ ...nothingSelected, prefix: parseKey(text) }, 'replace'),
+      typingPauseMs,
+    );
+    return () => clearTimeout(timer);
+  }, [text, prefix]);
+  const submit = (field: (name: string) => string): void => {
+    const typed = parseKey(field('prefix'));
+    setParameters({ ...nothingSelected, prefix: typed, key: opensKey && typed !== '' ? typed : undefined });
+  };
+  return (
+    <Form onSubmit={submit}>
+      <input
+        type="search"
+        name="prefix"
+        aria-label={label}
+        placeholder={label}
+        autocomplete="off"
+        spellcheck={false}
+        value={text}
+        onInput={(event) => setText(event.currentTarget.value)}
+      />
+    </Form>
+  );
+}
+
+/** A user with grants sees one of their ranges at a time. */
+export function Grants({
+  readable,
+  span,
+}: {
+  readonly readable: readonly Span[];
+  readonly span: Span;
+}): VNode | null {
+  if (readable[0]?.start === '' && readable[0].end === undefined) return null;
+  return (
+    <div class="chips" role="group" aria-label="Your grants">
+      <span class="muted">Your grants</span>
+      {readable.map((one) => (
+        <a href={linkTo(route.value.screen, { near: one.start })} aria-current={contains(one, span.start)}>
+          {describeSpan(one)}
+        </a>
+      ))}
+    </div>
+  );
+}
+
+function UnsavedEdits(): VNode | null {
+  if (drafts.value.size === 0) return null;
+  return (
+    <div class="chips">
+      <span class="muted">Unsaved</span>
+      {[...drafts.value.keys()].map((id) => (
+        <a href={linkTo('keys', id === newKeyId ? { new: 1 } : { key: id })}>
+          {id === newKeyId ? 'new key' : showKey(id)}
+        </a>
+      ))}
+    </div>
+  );
+}
+
+function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
+  const remove = (): void =>
+    void proposeDeletion(prefix).catch((error) =>
+      showToast(`Cannot count the keys: ${asApiError(error).message}`),
+    );
+  return (
+    <>
+      <header>
+        <h2 class="key">{showKey(prefix)}</h2>
+        <WriteButton kind="danger" onClick={remove}>
+          Delete prefix
+        </WriteButton>
+      </header>
+      <Empty title="Directory">
+        <a href={linkTo('keys', { prefix })}>Show only this prefix</a> or{' '}
+        <a href={linkTo('history', { prefix })}>see its history</a>.
+      </Empty>
+    </>
+  );
+}
+
+async function proposeDeletion(prefix: Bytes): Promise<void> {
+  const { count } = await getJson<{ count: number }>('/v1/count', { prefix });
+  propose({
+    title: 'Delete prefix',
+    details: (
+      <p>
+        This deletes every key that starts with <code>{showKey(prefix)}</code>:{' '}
+        <strong>{plural(count, 'key')}</strong> at the moment.
+      </p>
+    ),
+    call: jsonCall('POST', '/v1/txn', { success: [{ delete: toField('prefix', prefix) }] }),
+    verb: 'Delete',
+    done: 'The prefix was deleted.',
+    isDangerous: true,
+    mustType: showKey(prefix),
+    onDone: () => setParameters(nothingSelected),
+  });
+}

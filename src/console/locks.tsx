@@ -1,0 +1,152 @@
+// The screen of locks and leases: who holds a lock, who waits for it, and how long each lease has left.
+
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { asApiError, getJson } from './data/api.js';
+import { useLoad } from './data/load.js';
+import { encode, fieldOf, showKey } from './text/bytes.js';
+import { formatCount, formatDuration, plural } from './text/format.js';
+import { propose, showToast } from './ui/action.js';
+import { Badge, Card, Empty, Form, Heading, Name, Result, Table, WriteButton } from './ui/parts.js';
+
+interface Lease {
+  readonly id: number;
+  readonly ttlMs: number;
+  readonly remainingMs: number;
+  readonly keys: number;
+}
+
+interface Lock {
+  readonly name: string;
+  readonly contenders: readonly { lease: number; token: number; mode: string; isHolder: boolean }[];
+}
+
+/** As many leases as one page of locks covers. */
+const pageSize = 200;
+const contendersMax = 50;
+
+export function LocksScreen(): VNode {
+  const [after, setAfter] = useState(0);
+  const [name, setName] = useState('');
+  const leases = useLoad(
+    (stop) => getJson<{ leases: Lease[]; more: boolean }>('/v1/leases', { after, limit: pageSize }, stop),
+    [after],
+    { everyMs: 1_000 },
+  );
+  const query = name === '' ? { after } : { name: encode(name) };
+  const locks = useLoad((stop) => getJson<{ locks: Lock[] }>('/v1/locks', query, stop), [query], {
+    everyMs: 1_000,
+  });
+  const known = leases.data?.leases ?? [];
+  const search = (
+    <Form onSubmit={(field) => setName(field('name'))}>
+      <input type="search" name="name" aria-label="Lock name" placeholder="Open a lock by name" />
+    </Form>
+  );
+  return (
+    <>
+      <Heading title="Locks and leases" about="Holders, fencing tokens, wait queues and time left.">
+        {after > 0 && <button onClick={() => setAfter(0)}>First page</button>}
+        {leases.data?.more && <button onClick={() => setAfter(known.at(-1)?.id ?? 0)}>Next page</button>}
+      </Heading>
+      <Card title="Locks" tools={search}>
+        <Result of={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</Result>
+      </Card>
+      <Card title="Leases">
+        <Result of={leases}>{(data) => <LeaseTable leases={data.leases} />}</Result>
+      </Card>
+    </>
+  );
+}
+
+function TimeLeft({ lease }: { readonly lease: Lease | undefined }): VNode {
+  if (lease === undefined) return <>–</>;
+  return (
+    <span class="row">
+      <progress max={lease.ttlMs} value={lease.remainingMs} />
+      {formatDuration(lease.remainingMs)}
+    </span>
+  );
+}
+
+function LockTable({
+  locks,
+  leases,
+}: {
+  readonly locks: readonly Lock[];
+  readonly leases: readonly Lease[];
+}): VNode {
+  if (locks.length === 0)
+    return <Empty title="No lock is held">Locks and elections appear here while a client holds them.</Empty>;
+  return (
+    <Table head={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left']}>
+      {locks.flatMap(({ name, contenders }) =>
+        contenders.slice(0, contendersMax).map(({ lease, token, mode, isHolder }, at) => (
+          <tr class={at > 0 ? 'continued' : undefined}>
+            <td>
+              {at === 0 && <Name text={name} />}
+              {at === contendersMax - 1 && (
+                <span class="muted">{plural(contenders.length, 'contender')} in all</span>
+              )}
+            </td>
+            <td>
+              <Badge tone={isHolder ? 'good' : 'plain'}>{isHolder ? 'holds' : 'waits'}</Badge>
+            </td>
+            <td>{mode.replace('places', 'semaphore of')}</td>
+            <td>{token}</td>
+            <td>{lease}</td>
+            <td>
+              <TimeLeft lease={leases.find(({ id }) => id === lease)} />
+            </td>
+          </tr>
+        )),
+      )}
+    </Table>
+  );
+}
+
+function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
+  if (leases.length === 0)
+    return <Empty title="No leases">A lease deletes its keys when its client stops renewing it.</Empty>;
+  const revoke = (id: number): void =>
+    void proposeRevocation(id).catch((error) =>
+      showToast(`Cannot read the lease: ${asApiError(error).message}`),
+    );
+  return (
+    <Table head={['Lease', 'TTL', 'Time left', 'Keys', '']}>
+      {leases.map((lease) => (
+        <tr key={lease.id}>
+          <td>{lease.id}</td>
+          <td>{formatDuration(lease.ttlMs)}</td>
+          <td>
+            <TimeLeft lease={lease} />
+          </td>
+          <td>{formatCount(lease.keys)}</td>
+          <td class="actions">
+            <WriteButton kind="danger" onClick={() => revoke(lease.id)}>
+              Revoke
+            </WriteButton>
+          </td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+async function proposeRevocation(id: number): Promise<void> {
+  const path = `/v1/leases/${id}`;
+  const { keys, attached } = await getJson<Lease & { attached: object[] }>(path, { limit: 10 });
+  propose({
+    title: `Revoke lease ${id}`,
+    details: (
+      <>
+        <p>This deletes its {plural(keys, 'key')}, and its holder loses its locks.</p>
+        {keys > 0 && <pre>{attached.map((one) => showKey(fieldOf(one, 'key') ?? '')).join('\n')}</pre>}
+      </>
+    ),
+    call: { method: 'DELETE', path },
+    verb: 'Revoke',
+    done: 'The lease was revoked.',
+    isDangerous: true,
+  });
+}

@@ -1,0 +1,114 @@
+// Converts keys and values between bytes, text, hex and base64. Whatever is shown for them has no control
+// characters, and can be typed back.
+
+/** Each character is one byte, so bytes compare and sort as strings do. */
+export type Bytes = string;
+
+const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const nonAscii = /[^\0-\x7f]/;
+/** Controls, and the characters that are invisible or change the direction of text. */
+const hidden = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
+
+export function bytesOf(array: Uint8Array): Bytes {
+  let bytes = '';
+  for (let at = 0; at < array.length; at += 8_192)
+    bytes += String.fromCharCode(...array.subarray(at, at + 8_192));
+  return bytes;
+}
+
+export function arrayOf(bytes: Bytes): Uint8Array<ArrayBuffer> {
+  const array = new Uint8Array(bytes.length);
+  for (let at = 0; at < bytes.length; at++) array[at] = bytes.charCodeAt(at);
+  return array;
+}
+
+export function encode(text: string): Bytes {
+  return nonAscii.test(text) ? bytesOf(new TextEncoder().encode(text)) : text;
+}
+
+/** `undefined` if the bytes are not UTF-8. */
+export function decode(bytes: Bytes): string | undefined {
+  try {
+    return nonAscii.test(bytes) ? strictUtf8.decode(arrayOf(bytes)) : bytes;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The text, if a text field shows all of it and returns it unchanged. Browsers rewrite carriage returns. */
+export function editableText(bytes: Bytes): string | undefined {
+  const text = decode(bytes);
+  return text !== undefined && visibleLines(text) === text ? text : undefined;
+}
+
+const hexOf = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
+const escaped = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${hexOf(byte)}`);
+
+/** Replaces hidden characters with `\xNN`, except line feeds and tabs. */
+export function visibleLines(text: string): string {
+  return text.replace(hidden, (one) => (one === '\n' || one === '\t' ? one : escaped(encode(one))));
+}
+
+/** One line for any bytes, with `\xNN` for a hidden character or a byte that is not UTF-8. */
+export function visible(bytes: Bytes): string {
+  const text = decode(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decode(run) ?? escaped(run));
+  return text.replace(hidden, (one) => escaped(encode(one)));
+}
+
+/** The form of a key that `parseKey` reads, as on the command line. */
+export function showKey(key: Bytes): string {
+  return visible(key.replaceAll('\\', '\\\\'));
+}
+
+/** Reads `\xNN` as a byte and `\\` as a backslash. Any other backslash is itself. */
+export function parseKey(text: string): Bytes {
+  return encode(text).replace(/\\(?:\\|x([0-9a-fA-F]{2}))/g, (_, digits?: string) =>
+    digits === undefined ? '\\' : String.fromCharCode(parseInt(digits, 16)),
+  );
+}
+
+/** 16 bytes to a line. */
+export function toHex(bytes: Bytes): string {
+  return bytes.replace(/[^]/g, (byte, at: number) => hexOf(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
+}
+
+/** `undefined` unless the text is pairs of hex digits, with any white space between them. */
+export function parseHex(text: string): Bytes | undefined {
+  let isValid = true;
+  const bytes = text.replace(/([0-9a-f]{2})|(\S)|\s+/gi, (_, digits?: string, other?: string) => {
+    isValid &&= other === undefined;
+    return digits === undefined ? '' : String.fromCharCode(parseInt(digits, 16));
+  });
+  return isValid ? bytes : undefined;
+}
+
+/** Offsets, hex digits and ASCII. */
+export function hexDump(bytes: Bytes): string {
+  return bytes.replace(/[^]{1,16}/g, (line, at: number) => {
+    const offset = at.toString(16).padStart(6, '0');
+    return `${offset}  ${toHex(line).padEnd(47)}  ${line.replace(/[^ -~]/g, '.')}\n`;
+  });
+}
+
+export function percentEncode(bytes: Bytes): string {
+  return bytes.replace(/[^\w.~/-]/g, (byte) => `%${hexOf(byte).toUpperCase()}`);
+}
+
+export function percentDecode(text: string): Bytes {
+  return encode(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) =>
+    String.fromCharCode(parseInt(digits, 16)),
+  );
+}
+
+/** Reads the field `name` or `nameBase64` of the API's JSON. */
+export function fieldOf(json: object, name: string): Bytes | undefined {
+  const { [name]: text, [`${name}Base64`]: base64 } = json as Record<string, unknown>;
+  if (typeof base64 === 'string') return atob(base64);
+  return typeof text === 'string' ? encode(text) : undefined;
+}
+
+/** The field `name` or `nameBase64` for the API's JSON. */
+export function toField(name: string, bytes: Bytes): Record<string, string> {
+  const text = decode(bytes);
+  return text === undefined ? { [`${name}Base64`]: btoa(bytes) } : { [name]: text };
+}

@@ -1,0 +1,58 @@
+// Describes a request to the HTTP API, and writes it as a curl command for a POSIX shell.
+
+import { editableText, encode, percentEncode, type Bytes } from './bytes.js';
+
+export type Query = Readonly<Record<string, Bytes | number | undefined>>;
+
+export interface ApiCall {
+  /** Default: GET. */
+  readonly method?: 'PUT' | 'POST' | 'DELETE';
+  readonly path: string;
+  readonly query?: Query;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Bytes;
+}
+
+export function jsonCall(method: 'PUT' | 'POST', path: string, json: unknown): ApiCall {
+  return {
+    method,
+    path,
+    headers: { 'Content-Type': 'application/json' },
+    body: encode(JSON.stringify(json)),
+  };
+}
+
+/** Starts with `?`, or is empty. */
+export function queryText(query: Query = {}): string {
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${percentEncode(String(value))}`],
+  );
+  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
+}
+
+const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
+
+export interface CurlTarget {
+  readonly origin: string;
+  readonly hasToken: boolean;
+  readonly hasCertificate: boolean;
+}
+
+/** Credentials appear only as the environment variables of the command line. */
+export function curlOf({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
+  const text = body === undefined ? undefined : editableText(body);
+  // A pipe has no limit on its length, and curl would take a leading @ for a file name.
+  const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : quoted(text);
+  return [
+    ...(body === undefined ? [] : [`printf %s ${input} |`]),
+    'curl -sS',
+    ...(method === undefined ? [] : [`-X ${method}`]),
+    ...(target.hasCertificate
+      ? ['--cacert "$KVORUM_CA" --cert "$KVORUM_CERT" --key "$KVORUM_CERT_KEY"']
+      : []),
+    ...(target.hasToken ? ['-H "Authorization: Bearer $KVORUM_TOKEN"'] : []),
+    ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
+    ...(body === undefined ? [] : ['--data-binary @-']),
+    quoted(target.origin + path + queryText(query)),
+  ].join(' ');
+}

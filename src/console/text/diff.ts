@@ -1,0 +1,86 @@
+// Compares two texts line by line. The work and the size of the result are bounded for any input.
+
+export interface DiffLine {
+  /** `gap` stands for lines that are left out, and its text says how many. */
+  readonly kind: 'same' | 'removed' | 'added' | 'gap';
+  readonly text: string;
+}
+
+const contextLines = 3;
+/** Larger changes are shown as one removal and one addition. */
+const cellsMax = 1_000_000;
+const runLinesMax = 200;
+const linesMax = 1_000;
+const lineLengthMax = 400;
+
+export function diffLines(before: string | undefined, after: string | undefined): DiffLine[] {
+  const [a, b] = [before?.split('\n') ?? [], after?.split('\n') ?? []];
+  let [head, tail] = [0, 0];
+  const shorter = Math.min(a.length, b.length);
+  while (head < shorter && a[head] === b[head]) head++;
+  while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
+  const same = (text: string): DiffLine => ({ kind: 'same', text });
+  const changed = align(a.slice(head, a.length - tail), b.slice(head, b.length - tail));
+  const lines = shorten([...a.slice(0, head).map(same), ...changed, ...a.slice(a.length - tail).map(same)]);
+  return lines.map((line, at) => clip(line, lines[line.kind === 'removed' ? at + 1 : at - 1]));
+}
+
+/** Aligns the lines along their longest common subsequence. */
+function align(a: readonly string[], b: readonly string[]): DiffLine[] {
+  const width = b.length + 1;
+  const isSmall = a.length * b.length <= cellsMax;
+  const lengths = new Uint16Array(isSmall ? (a.length + 1) * width : 0);
+  const common = (i: number, j: number): number => lengths[i * width + j] ?? 0;
+  for (let i = a.length - 1; isSmall && i >= 0; i--) {
+    for (let j = b.length - 1; j >= 0; j--) {
+      lengths[i * width + j] =
+        a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
+    }
+  }
+  const lines: DiffLine[] = [];
+  for (let i = 0, j = 0; i < a.length || j < b.length;) {
+    const [left, right] = [a[i], b[j]];
+    if (left !== undefined && left === right) {
+      lines.push({ kind: 'same', text: left });
+      [i, j] = [i + 1, j + 1];
+    } else if (left !== undefined && (right === undefined || common(i + 1, j) >= common(i, j + 1))) {
+      lines.push({ kind: 'removed', text: left });
+      i++;
+    } else {
+      lines.push({ kind: 'added', text: right ?? '' });
+      j++;
+    }
+  }
+  return lines;
+}
+
+/** Replaces the middle of each long run of one kind with a gap. */
+function shorten(lines: readonly DiffLine[]): DiffLine[] {
+  const result: DiffLine[] = [];
+  const gap = (count: number, what: string): DiffLine => ({ kind: 'gap', text: `${count} ${what} lines` });
+  for (let start = 0, end = 0; start < lines.length; start = end) {
+    if (result.length > linesMax) return [...result, gap(lines.length - start, 'more')];
+    const kind = lines[start]?.kind;
+    while (lines[end]?.kind === kind) end++;
+    const kept = kind === 'same' ? contextLines : runLinesMax / 2;
+    const left = end - start - 2 * kept;
+    if (left < 2) result.push(...lines.slice(start, end));
+    else {
+      const middle = gap(left, kind === 'same' ? 'unchanged' : `more ${kind}`);
+      result.push(...lines.slice(start, start + kept), middle, ...lines.slice(end - kept, end));
+    }
+  }
+  return result;
+}
+
+/** Cuts a long line down to the part where it starts to differ from the line that it replaces. */
+function clip(line: DiffLine, neighbour: DiffLine | undefined): DiffLine {
+  const { kind, text } = line;
+  if (text.length <= lineLengthMax) return line;
+  const isPair = neighbour?.kind === (kind === 'removed' ? 'added' : 'removed') && kind !== 'same';
+  let differsAt = 0;
+  while (isPair && differsAt < text.length && text[differsAt] === neighbour.text[differsAt]) differsAt++;
+  const start = Math.max(0, differsAt - 60);
+  const end = start + lineLengthMax;
+  return { kind, text: `${start > 0 ? '…' : ''}${text.slice(start, end)}${end < text.length ? '…' : ''}` };
+}

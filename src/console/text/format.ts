@@ -1,0 +1,50 @@
+// Formats numbers, sizes, durations, times and JSON.
+
+const grouped = new Intl.NumberFormat('en-US');
+
+export function formatCount(count: number | undefined): string {
+  return count === undefined ? '–' : grouped.format(count);
+}
+
+export function plural(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+export function formatBytes(bytes: number | undefined): string {
+  if (bytes === undefined) return '–';
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1_024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+
+export function formatDuration(ms: number): string {
+  const seconds = Math.round(ms / 1_000);
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
+}
+
+/** In the browser's time zone. */
+export function formatTime(ms: number): string {
+  return new Date(ms).toLocaleString('sv-SE');
+}
+
+/**
+ * Indents JSON; `undefined` for other text. It keeps the tokens as they are written, because parsing would round
+ * large numbers and drop repeated names.
+ */
+export function indentJson(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  let depth = 0;
+  const lineBreak = (): string => `\n${'  '.repeat(Math.min(depth, 32))}`;
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+    if (token === '{' || token === '[' || token === ',') return token + lineBreak();
+    if (token === '}' || token === ']') return lineBreak() + token;
+    return token === ':' ? ': ' : token.trim();
+  });
+}

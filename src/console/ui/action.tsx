@@ -1,0 +1,135 @@
+// Every write is proposed here. A dialog shows what will change and the same request as a curl command, sends it
+// once on confirmation, and says whether it took effect.
+
+import { signal } from '@preact/signals';
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { asApiError, curlCommand, fetchJson, type ApiError } from '../data/api.js';
+import { reloadAll } from '../data/load.js';
+import { isReadOnly } from '../data/session.js';
+import { visibleLines } from '../text/bytes.js';
+import type { ApiCall } from '../text/curl.js';
+import { Dialog, Form, Notice } from './parts.js';
+
+export interface Action {
+  readonly title: string;
+  readonly details: ComponentChildren;
+  readonly call: ApiCall;
+  /** The label of the confirming button. */
+  readonly verb: string;
+  /** Shown after success. */
+  readonly done: string;
+  readonly isDangerous?: boolean;
+  /** The user must type this text to confirm. */
+  readonly mustType?: string;
+  readonly onDone?: (response: Record<string, unknown>) => void;
+}
+
+const proposed = signal<Action | undefined>(undefined);
+const toast = signal('');
+let toastTimer: number | undefined;
+
+export function propose(action: Action): void {
+  proposed.value = action;
+}
+
+export function showToast(text: string): void {
+  toast.value = text;
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => (toast.value = ''), 4_000);
+}
+
+export function Actions(): VNode {
+  return (
+    <>
+      {proposed.value && <Confirmation action={proposed.value} />}
+      <div class="toast" role="status">
+        {toast.value}
+      </div>
+    </>
+  );
+}
+
+/** Browsers offer no clipboard on a plain HTTP page of another machine, so the command is also shown. */
+export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
+  const [shown, setShown] = useState<ApiCall | undefined>(undefined);
+  const copy = (): void => {
+    setShown(call);
+    if (isSecureContext) navigator.clipboard.writeText(curlCommand(call)).catch(() => undefined);
+  };
+  return (
+    <>
+      <button type="button" class="quiet" onClick={copy}>
+        Copy as curl
+      </button>
+      {shown && (
+        <textarea class="curl" aria-label="curl command" readOnly rows={3} value={curlCommand(shown)} />
+      )}
+    </>
+  );
+}
+
+function Confirmation({ action }: { readonly action: Action }): VNode {
+  const [typed, setTyped] = useState('');
+  const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
+  const close = (): void => void (proposed.value === action && (proposed.value = undefined));
+  const confirm = async (): Promise<void> => {
+    setState('sending');
+    try {
+      const response = await fetchJson<Record<string, unknown>>(action.call);
+      if (response['succeeded'] === false) return setState('conflict');
+      close();
+      showToast(action.done);
+      action.onDone?.(response);
+    } catch (cause) {
+      const error = asApiError(cause);
+      setState(error.status === 412 ? 'conflict' : error);
+      if (proposed.value !== action) showToast(`${action.title}: ${error.message}`);
+    } finally {
+      reloadAll();
+    }
+  };
+  const isBlocked = state === 'sending' || state === 'conflict' || typed !== (action.mustType ?? '');
+  return (
+    <Dialog title={action.title} onClose={close}>
+      <Form onSubmit={() => void confirm()}>
+        {action.details}
+        {action.mustType !== undefined && (
+          <label>
+            <span>
+              Type <code>{action.mustType}</code> to confirm
+            </span>
+            <input value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+          </label>
+        )}
+        {state === 'conflict' && (
+          <Notice tone="bad">
+            Conflict: another write came first, so nothing was changed. Close this to compare the versions.
+          </Notice>
+        )}
+        {typeof state === 'object' && <Failure error={state} />}
+        <footer>
+          <CurlButton call={action.call} />
+          <button type="button" onClick={close}>
+            {state === 'ready' ? 'Cancel' : 'Close'}
+          </button>
+          <button
+            class={action.isDangerous ? 'primary danger' : 'primary'}
+            disabled={isBlocked || isReadOnly.value}
+          >
+            {state === 'sending' ? 'Sending…' : action.verb}
+          </button>
+        </footer>
+      </Form>
+    </Dialog>
+  );
+}
+
+function Failure({ error }: { readonly error: ApiError }): VNode {
+  const outcome = error.isUncertain ? 'The change may or may not have been applied' : 'Nothing was changed';
+  return (
+    <Notice tone="bad">
+      {outcome}: {visibleLines(error.message)}.
+    </Notice>
+  );
+}

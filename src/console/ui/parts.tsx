@@ -1,0 +1,198 @@
+// The small components that all screens share.
+
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import type { Loaded } from '../data/load.js';
+import { isReadOnly } from '../data/session.js';
+import { encode, showKey, visibleLines } from '../text/bytes.js';
+
+export type Tone = 'good' | 'warn' | 'bad' | 'accent' | 'plain';
+
+interface Parent {
+  readonly children?: ComponentChildren;
+}
+
+export function Badge({ tone = 'plain', children }: Parent & { readonly tone?: Tone }): VNode {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function Notice({ tone, children }: Parent & { readonly tone: Tone }): VNode {
+  return (
+    <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
+      {children}
+    </div>
+  );
+}
+
+/** A name that the API returns as text. */
+export function Name({ text }: { readonly text: string }): VNode {
+  return <code>{showKey(encode(text))}</code>;
+}
+
+export function Empty({ title, children }: Parent & { readonly title: string }): VNode {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      <p>{children}</p>
+    </div>
+  );
+}
+
+export function Heading({
+  title,
+  about,
+  children,
+}: Parent & { readonly title: string; readonly about: string }): VNode {
+  return (
+    <header class="heading">
+      <div>
+        <h1>{title}</h1>
+        <p>{about}</p>
+      </div>
+      {children}
+    </header>
+  );
+}
+
+export function Card(props: Parent & { readonly title: string; readonly tools?: ComponentChildren }): VNode {
+  return (
+    <section class="card" aria-label={props.title}>
+      <header>
+        <h2>{props.title}</h2>
+        {props.tools}
+      </header>
+      {props.children}
+    </section>
+  );
+}
+
+export function Table({ head, children }: Parent & { readonly head: readonly string[] }): VNode {
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            {head.map((name) => (
+              <th>{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>{children}</tbody>
+      </table>
+    </div>
+  );
+}
+
+export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }): VNode {
+  return (
+    <dl class="facts">
+      {Object.entries(facts).map(([name, fact]) => (
+        <div>
+          <dt>{name}</dt>
+          <dd>{fact}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** Shows the result's error above its last good data. */
+export function Result<T>(props: {
+  readonly of: Loaded<T>;
+  readonly children: (data: T) => ComponentChildren;
+}): VNode {
+  const { data, error } = props.of;
+  return (
+    <>
+      {error && (
+        <Notice tone="bad">
+          Cannot load this: {visibleLines(error.message)}.{error.isTransient && ' Retrying…'}
+        </Notice>
+      )}
+      {data === undefined ? !error && <p class="loading">Loading…</p> : props.children(data)}
+    </>
+  );
+}
+
+interface TabsProps<Option> {
+  readonly label: string;
+  readonly options: readonly Option[];
+  readonly value: Option | undefined;
+  readonly onChange: (option: Option) => void;
+  readonly describe?: (option: Option) => string;
+}
+
+export function Tabs<Option extends string>({
+  label,
+  options,
+  value,
+  onChange,
+  describe,
+}: TabsProps<Option>): VNode {
+  return (
+    <div class="tabs" role="group" aria-label={label}>
+      {options.map((option) => (
+        <button type="button" aria-pressed={option === value} onClick={() => onChange(option)}>
+          {describe?.(option) ?? option}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+/** A button that leads to a write. It is disabled while the console is read-only. */
+export function WriteButton(
+  props: Parent & { readonly onClick: () => void; readonly kind?: 'primary' | 'danger' },
+): VNode {
+  const title = isReadOnly.value ? 'The console is read-only. Turn on "Allow changes" first.' : undefined;
+  return (
+    <button
+      type="button"
+      class={props.kind}
+      disabled={isReadOnly.value}
+      title={title}
+      onClick={props.onClick}
+    >
+      {props.children}
+    </button>
+  );
+}
+
+interface FormProps extends Parent {
+  readonly class?: string;
+  /** Receives the text of the form's fields, by name. */
+  readonly onSubmit: (field: (name: string) => string) => void;
+}
+
+export function Form({ class: kind, onSubmit, children }: FormProps): VNode {
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const data = new FormData(event.currentTarget as HTMLFormElement);
+    onSubmit((name) => (data.get(name) as string | null) ?? '');
+  };
+  return (
+    <form class={kind} onSubmit={submit}>
+      {children}
+    </form>
+  );
+}
+
+/** Covers the screen without replacing it, so text that was typed there stays. */
+export function Dialog({
+  title,
+  onClose,
+  children,
+}: Parent & { readonly title: string; readonly onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    dialog.current?.showModal();
+    return () => void setTimeout(() => opener?.focus());
+  }, []);
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  );
+}

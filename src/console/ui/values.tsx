@@ -1,0 +1,75 @@
+// Shows a value, and the difference between two. Values only ever become text nodes.
+
+import type { VNode } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { decode, editableText, hexDump, toHex, visibleLines, type Bytes } from '../text/bytes.js';
+import { diffLines } from '../text/diff.js';
+import { formatBytes, indentJson } from '../text/format.js';
+import { Tabs } from './parts.js';
+
+type Format = 'JSON' | 'Text' | 'Hex';
+
+/** Laying out a megabyte of text blocks the page, so a large value is shown in part at first. */
+const firstCharacters = 32_768;
+
+export function ValueView({
+  value,
+  label = 'Value',
+}: {
+  readonly value: Bytes;
+  readonly label?: string;
+}): VNode {
+  const [chosen, choose] = useState<Format | undefined>(undefined);
+  const [isWhole, setWhole] = useState(false);
+  const texts = useMemo(() => {
+    const text = decode(value);
+    return { JSON: text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined, Text: text };
+  }, [value]);
+  const formats = (['JSON', 'Text', 'Hex'] as const).filter(
+    (one) => one === 'Hex' || texts[one] !== undefined,
+  );
+  const format = formats.find((one) => one === chosen) ?? formats[0] ?? 'Hex';
+  const source = format === 'Hex' ? value : (texts[format] ?? '');
+  const part = isWhole ? source : source.slice(0, format === 'Hex' ? firstCharacters / 4 : firstCharacters);
+  const shown = useMemo(() => (format === 'Hex' ? hexDump(part) : visibleLines(part)), [format, part]);
+  return (
+    <div class="value">
+      <div class="row">
+        <Tabs label="Format" options={formats} value={format} onChange={choose} />
+        <span class="muted">{value === '' ? 'empty value' : formatBytes(value.length)}</span>
+        {part.length < source.length && (
+          <button class="quiet" onClick={() => setWhole(true)}>
+            Show all
+          </button>
+        )}
+      </div>
+      <pre class={format === 'Hex' ? 'hex' : undefined} role="region" aria-label={label} tabIndex={0}>
+        {shown}
+        {part.length < source.length && '…'}
+      </pre>
+    </div>
+  );
+}
+
+/** `undefined` is a key that does not exist. If either side is not plain text, both are compared as hex. */
+export function DiffView({
+  before,
+  after,
+}: {
+  readonly before: Bytes | undefined;
+  readonly after: Bytes | undefined;
+}): VNode {
+  const lines = useMemo(() => {
+    const isText = [before, after].every((value) => editableText(value ?? '') !== undefined);
+    const [a, b] = [before, after].map((value) => value && (isText ? decode(value) : toHex(value)));
+    return diffLines(a, b);
+  }, [before, after]);
+  if (before === after) return <p class="muted">The values are the same.</p>;
+  return (
+    <div class="diff" role="region" aria-label="Difference" tabIndex={0}>
+      {lines.map(({ kind, text }) => (
+        <div class={kind}>{text}</div>
+      ))}
+    </div>
+  );
+}

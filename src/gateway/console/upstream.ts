@@ -1,0 +1,165 @@
+// Forwards a request of the console to a node's HTTP API, with the credentials of the local server. It tries
+// another node only while it has sent nothing, so a write is never sent twice.
+
+import { once } from 'node:events';
+import { request as sendRequest, type IncomingMessage } from 'node:http';
+import { connect, type Socket } from 'node:net';
+import { KvorumError } from '../../base/errors.js';
+import type { ApiRequest } from '../../base/http.js';
+import {
+  CredentialSource,
+  readCredentials,
+  type GivenPem,
+  type TlsCredentials,
+} from '../../client/links/tls-credentials.js';
+import { TlsDial } from '../../client/links/tls.js';
+import { splitAddress } from '../../server/config/address.js';
+import { headerDescriptions, headerOf } from '../http/headers.js';
+import type { Reply } from '../http/reply.js';
+
+export interface UpstreamOptions {
+  /** The host:port of the nodes to use at the moment. */
+  readonly addresses: () => readonly string[];
+  /** `ca`, `cert` and `key` are each a path or PEM text. Without this, connections are not encrypted. */
+  readonly tls?: { readonly [Name in 'ca' | 'cert' | 'key' | 'passphrase']?: string | undefined } | undefined;
+  /** For requests without a token of their own. */
+  readonly token?: string | undefined;
+}
+
+const bodyBytesMax = 4 * 1_048_576;
+const dialTimeoutMs = 2_000;
+/** Longer than the longest wait of a request, and than the interval of a watch's progress events. */
+const silenceMsMax = 65_000;
+const requestHeaders = ['Authorization', 'Content-Type', 'Accept', ...Object.keys(headerDescriptions)].map(
+  (name) => name.toLowerCase(),
+);
+const connectionHeaders = new Set([
+  'connection',
+  'keep-alive',
+  'content-length',
+  'transfer-encoding',
+  'date',
+]);
+
+export class Upstream {
+  private readonly options: UpstreamOptions;
+  private readonly credentials: CredentialSource | undefined;
+  /** The nodes that have failed a request, most recent last. They are tried after the others. */
+  private failed: string[] = [];
+
+  private constructor(options: UpstreamOptions, credentials: CredentialSource | undefined) {
+    this.options = options;
+    this.credentials = credentials;
+  }
+
+  /** Rejects with `CONFIG` if the TLS files are not usable. */
+  static async open(options: UpstreamOptions): Promise<Upstream> {
+    const { tls } = options;
+    if (tls === undefined) return new Upstream(options, undefined);
+    const [ca, cert, key] = (['ca', 'cert', 'key'] as const).map((name) => pemOf(`--${name}`, tls[name]));
+    const load = (): Promise<TlsCredentials> =>
+      readCredentials({ ca, cert, key, passphrase: tls.passphrase, servername: undefined });
+    return new Upstream(options, new CredentialSource(await load(), load));
+  }
+
+  /** The origin of the node that the next request goes to. */
+  get origin(): string {
+    return `${this.credentials === undefined ? 'http' : 'https'}://${this.inOrder()[0] ?? ''}`;
+  }
+
+  /** Rejects with a `KvorumError` whose outcome is `unknown` if a write may have reached a node. */
+  async forward(request: ApiRequest): Promise<Reply> {
+    const body = await request.body(bodyBytesMax);
+    const reasons: string[] = [];
+    for (const address of this.inOrder()) {
+      const socket = await this.dial(address).catch((error: Error) => {
+        this.avoid(address);
+        reasons.push(`${address}: ${error.message}`);
+      });
+      if (socket === undefined) continue;
+      try {
+        const reply = await this.exchange(socket, address, request, body);
+        if (reply.status === 503 || reply.status === 504) this.avoid(address);
+        return reply;
+      } catch (error) {
+        socket.destroy();
+        if (!request.signal.aborted) this.avoid(address);
+        const outcome = request.method === 'GET' || request.method === 'HEAD' ? 'none' : 'unknown';
+        const message = `the connection to ${address} was lost: ${(error as Error).message}`;
+        throw new KvorumError('UNAVAILABLE', message, { outcome });
+      }
+    }
+    throw new KvorumError('UNAVAILABLE', `no node is reachable (${reasons.join('; ') || 'none is running'})`);
+  }
+
+  private inOrder(): string[] {
+    return [...this.options.addresses()].sort((a, b) => this.failed.indexOf(a) - this.failed.indexOf(b));
+  }
+
+  private avoid(address: string): void {
+    this.failed = [...this.failed.filter((other) => other !== address), address];
+  }
+
+  private dial(address: string): Promise<Socket> {
+    return new Promise((resolve, reject) => {
+      const target = splitAddress(address);
+      const secure = this.credentials && new TlsDial(this.credentials, true);
+      const plain = secure === undefined ? connect(target) : undefined;
+      const settle = (error: Error | null, socket?: Socket): void => {
+        clearTimeout(timer);
+        if (socket !== undefined) return resolve(socket);
+        secure?.end(false);
+        plain?.destroy();
+        reject(error);
+      };
+      const timer = setTimeout(
+        () => settle(new Error(`no connection after ${dialTimeoutMs} ms`)),
+        dialTimeoutMs,
+      );
+      secure?.open(target, settle);
+      plain?.on('error', settle).once('connect', () => settle(null, plain));
+    });
+  }
+
+  private async exchange(
+    socket: Socket,
+    address: string,
+    request: ApiRequest,
+    body: Uint8Array,
+  ): Promise<Reply> {
+    const { token } = this.options;
+    const headers: Record<string, string> = { host: address };
+    if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
+    if (body.length > 0) headers['content-length'] = String(body.length);
+    for (const name of requestHeaders) {
+      const value = headerOf(request.headers, name);
+      if (value !== undefined) headers[name] = value;
+    }
+    const path = request.query === '' ? request.path : `${request.path}?${request.query}`;
+    const { method, signal } = request;
+    const sent = sendRequest({ method, path, headers, signal, createConnection: () => socket });
+    sent.setTimeout(silenceMsMax, () => sent.destroy(new Error(`no response for ${silenceMsMax} ms`)));
+    sent.on('error', () => undefined).end(body);
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    const passed = Object.entries(response.headers).filter(([name]) => !connectionHeaders.has(name));
+    const reply = {
+      status: response.statusCode ?? 502,
+      headers: Object.fromEntries(passed.map(([name, value]) => [name, String(value)])),
+    };
+    if (reply.headers['content-type'] === 'text/event-stream')
+      return { ...reply, stream: untilBroken(response) };
+    return { ...reply, body: Buffer.concat((await response.toArray()) as Buffer[]) };
+  }
+}
+
+function pemOf(option: string, text: string | undefined): GivenPem | undefined {
+  return text === undefined ? undefined : { option, text, isPath: !text.includes('-----BEGIN') };
+}
+
+async function* untilBroken(response: IncomingMessage): AsyncGenerator<Uint8Array> {
+  try {
+    yield* response as AsyncIterable<Uint8Array>;
+  } catch {
+    // The stream just ends, and its reader reconnects.
+  }
+}

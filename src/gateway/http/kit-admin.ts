@@ -1,0 +1,79 @@
+// The work of the routes under `/v1/kit`, on the caller's client. Each function returns a response body.
+
+import { KvorumError } from '../../base/errors.js';
+import type { KvorumClient } from '../../client/client.js';
+import { skipEvent } from '../../kit/log/cursors.js';
+import { listFollowers } from '../../kit/log/inspect.js';
+import { LogKeys } from '../../kit/log/layout.js';
+import { parseInstance } from '../../kit/service/layout.js';
+import { TaskAdmin } from '../../kit/task/admin.js';
+import { Layout } from '../../kit/task/layout.js';
+import { parseJournalEntry } from '../../kit/task/records.js';
+import type { TaskState, TaskStatus } from '../../kit/task/types.js';
+import { HttpError } from './problem.js';
+
+const keysMax = 1_000;
+
+export async function followers(kv: KvorumClient, prefix: string): Promise<object> {
+  return { followers: await listFollowers(kv, prefix) };
+}
+
+export async function skip(
+  kv: KvorumClient,
+  given: { readonly prefix: string; readonly follower: string; readonly skip: string },
+): Promise<object> {
+  await skipEvent(kv, new LogKeys(given.prefix).cursor(given.follower), given.skip);
+  return {};
+}
+
+export async function tasks(
+  kv: KvorumClient,
+  prefix: string,
+  state: TaskState,
+  limit: number,
+): Promise<object> {
+  const admin = new TaskAdmin(kv, prefix);
+  const found: TaskStatus[] = [];
+  for await (const status of admin.list(state)) if (found.push(status) > limit) break;
+  return { counts: await admin.counts(), tasks: found.slice(0, limit), more: found.length > limit };
+}
+
+export async function task(kv: KvorumClient, prefix: string, id: string): Promise<object> {
+  const status = await new TaskAdmin(kv, prefix).status(id);
+  if (status === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
+  const steps: object[] = [];
+  for await (const entry of kv.range({ prefix: new Layout(prefix).journalOf(id), limit: keysMax })) {
+    const { kind, step, name } = parseJournalEntry(entry).header;
+    steps.push({ kind, step, name });
+  }
+  return { task: status, steps };
+}
+
+export async function changeTask(
+  kv: KvorumClient,
+  given: { readonly prefix: string; readonly id: string; readonly action: 'retry' | 'cancel' | 'discard' },
+): Promise<object> {
+  const { prefix, id, action } = given;
+  const admin = new TaskAdmin(kv, prefix);
+  if (await admin[action](id)) return {};
+  const status = await admin.status(id);
+  const message =
+    status === undefined
+      ? noTask(prefix, id)
+      : `cannot ${action} the task ${JSON.stringify(id)}, because it is ${status.state}`;
+  throw new KvorumError('CONFLICT', message);
+}
+
+export async function services(kv: KvorumClient, prefix: string): Promise<object> {
+  const instances: object[] = [];
+  let keys = 0;
+  for await (const entry of kv.range({ prefix, limit: keysMax + 1 })) {
+    const instance = ++keys > keysMax ? undefined : parseInstance(entry);
+    if (instance !== undefined) instances.push(instance);
+  }
+  return { instances, more: keys > keysMax };
+}
+
+function noTask(prefix: string, id: string): string {
+  return `there is no task ${JSON.stringify(id)} below ${JSON.stringify(prefix)}`;
+}

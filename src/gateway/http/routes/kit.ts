@@ -1,0 +1,207 @@
+// The routes under `/v1/kit`: inspect and repair the logs, task queues and services of `kvorum/kit`. They are
+// ordinary reads and transactions of the caller. The kit's code is loaded by the first request.
+
+import { z } from 'zod';
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
+import type { KvorumClient } from '../../../client/client.js';
+import type * as Kit from '../kit-admin.js';
+import { integer, key } from '../parameters.js';
+import { HttpError, invalid, problemOf } from '../problem.js';
+import { jsonReply, textOf, type Reply } from '../reply.js';
+import { route, type Context, type Route } from '../route.js';
+import { count, named } from '../schemas.js';
+
+const bytesMax = 65_536;
+const prefix = key.describe('The prefix that was given to the kit.');
+const limit = integer(1, 1_000).optional().describe('The most tasks in the response. Default 100.');
+const states = [
+  'ready',
+  'delayed',
+  'waiting',
+  'running',
+  'stuck',
+  'dead',
+  'succeeded',
+  'cancelled',
+  'discarded',
+] as const;
+const state = z.enum(states, `must be one of ${states.join(', ')}`);
+
+const error = named(
+  'KitError',
+  z.object({ name: z.string(), message: z.string(), code: z.string().optional() }),
+);
+
+const follower = named(
+  'Follower',
+  z.object({
+    name: z.string(),
+    kind: z.enum(['follow', 'on']),
+    position: z.string(),
+    lag: count.describe('The number of events after its position.'),
+    types: z.array(z.string()),
+    isActive: z.boolean(),
+    blocked: z
+      .object({
+        id: z.string(),
+        type: z.string(),
+        position: z.string(),
+        error,
+        attempts: count,
+        sinceMs: count,
+      })
+      .optional(),
+  }),
+);
+
+const task = named(
+  'Task',
+  z.object({
+    id: z.string(),
+    state,
+    attempts: count,
+    createdMs: count,
+    key: z.string().optional().describe('The ordering key.'),
+    dueMs: count.optional(),
+    endedMs: count.optional(),
+    worker: z.string().optional(),
+    decision: z.enum(['confirm', 'undo']).optional(),
+    error: error.optional(),
+  }),
+);
+
+const step = z.object({ kind: z.string(), step: count.optional(), name: z.string().optional() });
+const taskDetails = named(
+  'TaskDetails',
+  z.object({ task, steps: z.array(step).describe("A saga's journal.") }),
+);
+const taskList = named(
+  'TaskList',
+  z.object({ counts: z.record(z.string(), count), tasks: z.array(task), more: z.boolean() }),
+);
+const instance = named(
+  'ServiceInstance',
+  z.object({
+    service: z.string(),
+    id: z.string(),
+    address: z.string(),
+    meta: z.unknown().optional(),
+    ttlMs: count,
+  }),
+);
+const instanceList = named('ServiceList', z.object({ instances: z.array(instance), more: z.boolean() }));
+const done = { description: 'The change was made.', schema: named('KitChange', z.object({})) };
+
+const name = z.string().min(1, 'must not be empty');
+const skipRequest = named(
+  'SkipRequest',
+  z.strictObject({ prefix: name, follower: name, skip: name.describe('The id of the blocking event.') }),
+);
+const taskRequest = named(
+  'TaskRequest',
+  z.strictObject({ prefix: name, id: name, action: z.enum(['retry', 'cancel', 'discard']) }),
+);
+
+export const kitRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/kit/followers',
+    operationId: 'listFollowers',
+    summary: 'List the followers of a log, with their lag and blocking events',
+    parameters: { prefix },
+    responses: {
+      200: {
+        description: 'The followers.',
+        schema: named('FollowerList', z.object({ followers: z.array(follower) })),
+      },
+    },
+    handle: (context) => withKit(context, (kit, kv) => kit.followers(kv, text(context.parameters.prefix))),
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/kit/followers',
+    operationId: 'skipEvent',
+    summary: 'Pass over the event that blocks a follower',
+    parameters: {},
+    body: { bytesMax, schema: skipRequest },
+    responses: { 200: done, 409: { description: 'That event does not block the follower.' } },
+    handle: (context) => withKit(context, (kit, kv) => kit.skip(kv, context.json)),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/tasks',
+    operationId: 'listTasks',
+    summary: 'Count the tasks of a queue, and list those in one state',
+    parameters: { prefix, state, limit },
+    responses: { 200: { description: 'The tasks.', schema: taskList } },
+    handle(context) {
+      const given = context.parameters;
+      return withKit(context, (kit, kv) =>
+        kit.tasks(kv, text(given.prefix), given.state, given.limit ?? 100),
+      );
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/task',
+    operationId: 'getTask',
+    summary: 'Read a task and the steps of its saga',
+    parameters: { prefix, id: key.describe('The id of the task.') },
+    responses: {
+      200: { description: 'The task.', schema: taskDetails },
+      404: { description: 'No such task.' },
+    },
+    handle(context) {
+      const given = context.parameters;
+      return withKit(context, (kit, kv) => kit.task(kv, text(given.prefix), text(given.id)));
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/kit/task',
+    operationId: 'changeTask',
+    summary: 'Retry, cancel or discard a task',
+    parameters: {},
+    body: { bytesMax, schema: taskRequest },
+    responses: {
+      200: done,
+      409: { description: 'The task does not exist, or its state does not allow this.' },
+    },
+    handle: (context) => withKit(context, (kit, kv) => kit.changeTask(kv, context.json)),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/services',
+    operationId: 'listServices',
+    summary: 'List the instances of the services below a prefix',
+    description: 'Looks at the first 1,000 keys below the prefix.',
+    parameters: { prefix },
+    responses: { 200: { description: 'The instances.', schema: instanceList } },
+    handle: (context) => withKit(context, (kit, kv) => kit.services(kv, text(context.parameters.prefix))),
+  }),
+];
+
+function text(bytes: ByteString): string {
+  const decoded = textOf(bytes);
+  if (decoded === undefined) throw invalid('prefix and id must be UTF-8, as all names in the kit are');
+  return decoded;
+}
+
+async function withKit(
+  { backend, call, request }: Context,
+  use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>,
+): Promise<Reply> {
+  const kit = await import('../kit-admin.js');
+  try {
+    return jsonReply(await backend.withClient(call.principal, (client) => use(kit, client)));
+  } catch (cause) {
+    if (!KvorumError.is(cause)) throw cause;
+    if (cause.code === 'INVALID_VALUE') throw new HttpError(400, cause.code, cause.message);
+    if (cause.code === 'CONFLICT') throw new HttpError(409, cause.code, cause.message);
+    // A change takes several calls, and the one that failed may have followed a transaction.
+    if (request.method === 'POST' && problemOf(cause).retryable)
+      throw new KvorumError(cause.code, cause.message, { outcome: 'unknown', cause });
+    throw cause;
+  }
+}

@@ -1,0 +1,115 @@
+// `GET /v1/locks`: the holders and waiters of locks. Locks are found through the keys of leases, so the cost does
+// not depend on the size of the store.
+
+import { z } from 'zod';
+import { KvorumError } from '../../../base/errors.js';
+import { conflicts, permitsOf, type Mode } from '../../../client/recipes/modes.js';
+import { readWaitQueue, type Contender } from '../../../client/recipes/wait-queue.js';
+import type { LeaseId } from '../../../kv/commands.js';
+import { callParameters, integer, key } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply, textOf, type Json } from '../reply.js';
+import { route, type Context } from '../route.js';
+import { count, named } from '../schemas.js';
+
+const leasesMax = 200;
+const keysPerLeaseMax = 1_000;
+const locksMax = 1_000;
+
+const contender = named(
+  'LockContender',
+  z.object({
+    key: z.string(),
+    lease: count,
+    token: count.describe('The fencing token.'),
+    mode: z.string().describe('exclusive, shared, or "places N" for a semaphore. An election is exclusive.'),
+    isHolder: z.boolean(),
+  }),
+);
+
+const lockList = named(
+  'LockList',
+  z.object({
+    locks: z.array(named('LockQueue', z.object({ name: z.string(), contenders: z.array(contender) }))),
+    next: count.nullable().describe('The after of the next page, or null after the last.'),
+  }),
+);
+
+export const lockListRoute = route({
+  method: 'GET',
+  path: '/v1/locks',
+  operationId: 'listLocks',
+  summary: 'List locks with their holders and waiters, oldest first',
+  description:
+    'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages.',
+  parameters: {
+    name: key.optional().describe('Only this lock.'),
+    after: integer(0).optional().describe('The next of the previous page.'),
+    ...callParameters,
+  },
+  responses: { 200: { description: 'The locks.', schema: lockList } },
+  async handle(context) {
+    const { name, after } = context.parameters;
+    if (name !== undefined) {
+      const text = textOf(name);
+      if (text === undefined) throw invalid('name must be UTF-8, as the name of every lock is');
+      if (after !== undefined) throw invalid('name and after exclude each other; give one of them');
+      return jsonReply({ locks: await readLock(context, text), next: null });
+    }
+    const { names, next } = await findNames(context, after ?? 0);
+    const locks: Json[] = [];
+    for (const one of [...names].sort()) locks.push(...(await readLock(context, one).catch(skipUnavailable)));
+    return jsonReply({ locks, next });
+  },
+});
+
+async function findNames(
+  { backend, call }: Context,
+  after: LeaseId,
+): Promise<{ names: Set<string>; next: LeaseId | null }> {
+  const { leases, more } = await backend.query({ kind: 'leases', after, limit: leasesMax }, call);
+  const names = new Set<string>();
+  for (const { leaseId, keyCount } of leases) {
+    if (keyCount === 0) continue;
+    // The list of leases was linearizable, so this node has applied at least that state.
+    const consistency = { kind: 'serializable' } as const;
+    const query = { kind: 'leaseKeys', leaseId, after: '', limit: keysPerLeaseMax, consistency } as const;
+    const keys = await backend.query(query, call).then((page) => page.keys, skipUnavailable);
+    const suffix = `/${leaseId.toString(16)}`;
+    for (const one of keys) {
+      const name = one.key.endsWith(suffix) ? textOf(one.key.slice(0, -suffix.length)) : undefined;
+      if (name !== undefined) names.add(name);
+    }
+    if (names.size >= locksMax) return { names, next: leaseId };
+  }
+  return { names, next: more ? (leases.at(-1)?.leaseId ?? null) : null };
+}
+
+/** Leaves out a lease that has ended meanwhile, and what the caller may not read. */
+function skipUnavailable(error: unknown): never[] {
+  if (KvorumError.is(error, 'LEASE_NOT_FOUND') || KvorumError.is(error, 'DENIED')) return [];
+  throw error;
+}
+
+/** The lock, or nothing if it has no contenders. */
+async function readLock({ backend, call }: Context, name: string): Promise<Json[]> {
+  const { contenders } = await backend.withClient(call.principal, (client) =>
+    readWaitQueue(client, `${name}/`, { timeoutMs: call.timeoutMs }),
+  );
+  const earlier = new Map<Mode, number>();
+  const described = contenders.map((one) => {
+    const mode = modeOf(one);
+    let blockers = 0;
+    for (const [other, times] of earlier) if (conflicts(mode, other)) blockers += times;
+    earlier.set(mode, (earlier.get(mode) ?? 0) + 1);
+    const isHolder = blockers < permitsOf(mode);
+    return { key: one.key, lease: one.entry.leaseId, token: one.token, mode, isHolder };
+  });
+  return described.length === 0 ? [] : [{ name, contenders: described }];
+}
+
+/** The key of a candidate in an election, or of a lock of etcd's clients, can hold any value. */
+function modeOf({ entry }: Contender): Mode {
+  const text = entry.value.length > 32 ? '' : Buffer.from(entry.value).toString();
+  return /^(shared|places \d+)$/.test(text) ? (text as Mode) : 'exclusive';
+}

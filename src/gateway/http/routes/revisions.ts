@@ -1,0 +1,37 @@
+// `GET /v1/revisions`: which revisions can be read, and which one was current at a given time.
+
+import { z } from 'zod';
+import { callParameters, integer } from '../parameters.js';
+import { jsonReply } from '../reply.js';
+import { route } from '../route.js';
+import { count, named } from '../schemas.js';
+
+const revisions = named(
+  'Revisions',
+  z.object({
+    current: count,
+    oldest: count.describe('The oldest readable revision; 0 if nothing is compacted.'),
+    at: count.optional().describe('The revision at timeMs.'),
+  }),
+);
+
+export const revisionsRoute = route({
+  method: 'GET',
+  path: '/v1/revisions',
+  operationId: 'getRevisions',
+  summary: 'Show the range of readable revisions, and the revision at a time',
+  parameters: { timeMs: integer(0).optional().describe('A time in Unix milliseconds.'), ...callParameters },
+  responses: {
+    200: { description: 'The revisions.', schema: revisions },
+    410: { description: 'The history at that time was compacted.' },
+  },
+  async handle({ backend, call, parameters: { timeMs } }) {
+    const found =
+      timeMs === undefined
+        ? undefined
+        : await backend.query({ kind: 'revisionAt', wallTimeMs: timeMs }, call);
+    const current = await backend.readIndex(call);
+    const oldest = backend.cluster()?.compactedRevision ?? 0;
+    return jsonReply({ current, oldest, at: found?.revision }, current);
+  },
+});

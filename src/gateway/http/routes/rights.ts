@@ -1,0 +1,105 @@
+// `GET /v1/access/self` and `/v1/access/explain`: what a user may do, and why.
+
+import { z } from 'zod';
+import { asBuffer, fromByteString, type ByteString } from '../../../base/bytes.js';
+import { ownRequestsOf } from '../../../kv/access/intervals.js';
+import type { UserPermissions } from '../../../kv/access/permissions.js';
+import type { KeySpan } from '../../../kv/commands.js';
+import { userOf } from '../authenticate.js';
+import { callParameters, key, spanParameters } from '../parameters.js';
+import { invalid } from '../problem.js';
+import { jsonReply, textOf, type Json } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { named } from '../schemas.js';
+
+const spansMax = 1_000;
+
+const bound = z.string().optional();
+const span = named(
+  'ReadableSpan',
+  z.object({ start: bound, startBase64: bound, end: bound, endBase64: bound }),
+);
+
+const self = named(
+  'AccessSelf',
+  z.object({
+    isEnabled: z.boolean().describe('Whether access control is on.'),
+    user: z.string(),
+    roles: z.array(z.string()),
+    readable: z
+      .array(span)
+      .describe('The first 1,000 ranges that the caller may read. The last may have no end.'),
+  }),
+);
+
+const explanation = named(
+  'AccessExplanation',
+  z.object({ isAllowed: z.boolean(), reason: z.string(), roles: z.array(z.string()) }),
+);
+
+export const rightsRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/access/self',
+    operationId: 'getOwnAccess',
+    summary: "Show the caller's roles and the keys that it may read",
+    description: 'The node responds from its own copy of the access table, also without a quorum.',
+    parameters: {},
+    responses: { 200: { description: 'The roles and ranges.', schema: self } },
+    handle({ backend, call: { principal } }) {
+      const isEnabled = backend.isAccessEnabled() === true;
+      const permissions = backend.permissionsOf(principal);
+      const isUnlimited = !isEnabled || permissions?.isRoot === true;
+      const readable = (isUnlimited ? [{ start: '', end: undefined }] : grantedSpans(permissions)).map(
+        ({ start, end }) => ({ ...boundToJson('start', start), ...boundToJson('end', end) }),
+      );
+      const roles = permissions?.user.roles ?? [];
+      return Promise.resolve(jsonReply({ isEnabled, user: userOf(principal), roles, readable }));
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/access/explain',
+    operationId: 'explainAccess',
+    summary: 'Explain whether a user has a right',
+    description: 'The rights read and write need a key, a prefix or a range.',
+    parameters: {
+      right: z.enum(['read', 'write', 'backup', 'operate'], 'must be read, write, backup or operate'),
+      user: z.string().optional().describe('Default: the caller. Naming a user needs the role root.'),
+      key: key.optional(),
+      ...spanParameters,
+      ...callParameters,
+    },
+    responses: { 200: { description: 'The decision and its reason.', schema: explanation } },
+    async handle({ backend, call: { principal, timeoutMs }, parameters }) {
+      const { right, user } = parameters;
+      const keys = (['key', 'prefix', 'start', 'end'] as const).flatMap((name) => {
+        const given = parameters[name];
+        return given === undefined ? [] : [[name, fromByteString(given)] as const];
+      });
+      if (keys.length > 0 && (right === 'backup' || right === 'operate'))
+        throw invalid(`${right} does not depend on keys; omit the key and the range`);
+      const { isAllowed, reason, roles } = await backend.withClient(principal, ({ access }) =>
+        access.explain({ right, user, ...Object.fromEntries(keys) }, { timeoutMs }),
+      );
+      return jsonReply({ isAllowed, reason, roles });
+    },
+  }),
+];
+
+/** Leaves out the user's idempotency records, which need no grant. */
+function grantedSpans(permissions: UserPermissions | undefined): KeySpan[] {
+  if (permissions === undefined) return [];
+  const records = ownRequestsOf(permissions.user.name);
+  return permissions.read
+    .spans()
+    .filter(({ start, end }) => start !== records.start || end !== records.end)
+    .slice(0, spansMax);
+}
+
+function boundToJson(name: string, bytes: ByteString | undefined): Json {
+  if (bytes === undefined) return {};
+  const text = textOf(bytes);
+  if (text !== undefined) return { [name]: text };
+  return { [`${name}Base64`]: asBuffer(fromByteString(bytes)).toString('base64') };
+}

@@ -1,0 +1,78 @@
+// The routes under `/v1/access/tokens`: list, create and revoke access tokens.
+
+import { z } from 'zod';
+import { anyNotation } from '../json-body.js';
+import { callParameters, integer } from '../parameters.js';
+import { jsonReply } from '../reply.js';
+import { route, type Route } from '../route.js';
+import { count, named } from '../schemas.js';
+
+const id = z.string().describe('Identifies the token. It is no secret.');
+const expiresMs = count.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
+
+const token = named(
+  'Token',
+  z.object({ id, user: z.string(), note: z.string(), isLogin: z.boolean(), createdMs: count, expiresMs }),
+);
+
+const tokenRequest = named(
+  'TokenRequest',
+  z.strictObject({
+    user: z.string(),
+    ttlMs: anyNotation(integer(1_000)).optional().describe('Default: the token does not expire.'),
+    note: z.string().optional(),
+  }),
+);
+
+export const tokenRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/access/tokens',
+    operationId: 'listTokens',
+    summary: 'List all tokens, without their secrets',
+    parameters: callParameters,
+    responses: {
+      200: { description: 'The tokens.', schema: named('TokenList', z.object({ tokens: z.array(token) })) },
+    },
+    async handle({ backend, call: { principal, timeoutMs } }) {
+      return jsonReply({
+        tokens: await backend.withClient(principal, ({ access }) => access.tokens({ timeoutMs })),
+      });
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/access/tokens',
+    operationId: 'createToken',
+    summary: 'Create a token for a user',
+    parameters: callParameters,
+    body: { bytesMax: 8_192, schema: tokenRequest },
+    responses: {
+      200: {
+        description: 'The token. Its secret cannot be read again.',
+        schema: named('NewToken', z.object({ token: z.string(), id, user: z.string(), expiresMs })),
+      },
+    },
+    async handle({ backend, call: { principal, timeoutMs }, json: { user, ...options } }) {
+      return jsonReply(
+        await backend.withClient(principal, ({ access }) =>
+          access.createToken(user, { ...options, timeoutMs }),
+        ),
+      );
+    },
+  }),
+  route({
+    method: 'DELETE',
+    path: '/v1/access/tokens/{id}',
+    operationId: 'revokeToken',
+    summary: 'Revoke a token, and close the connections that use it',
+    parameters: { id, ...callParameters },
+    responses: {
+      200: { description: 'The token was revoked.', schema: named('RevokedToken', z.object({ id })) },
+    },
+    async handle({ backend, call: { principal, timeoutMs }, parameters }) {
+      await backend.withClient(principal, ({ access }) => access.revokeToken(parameters.id, { timeoutMs }));
+      return jsonReply({ id: parameters.id });
+    },
+  }),
+];
