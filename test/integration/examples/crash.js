@@ -1,0 +1,31 @@
+// Preloaded into an example to hold it at the point where the test kills it: the first request that contains a marker.
+// CRASH_POINT is a `CrashPoint` of rig.ts, as JSON.
+
+import { writeSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { WebSocket } from 'ws';
+
+const { to, marker, request } = JSON.parse(process.env.CRASH_POINT);
+const report = () => writeSync(2, 'reached the crash point\n');
+
+/** Blocks the process, so that it never reads the response. */
+function freeze() {
+  report();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600_000);
+  process.exit(1);
+}
+
+const [prototype, method] = to === 'kvorum' ? [WebSocket.prototype, 'send'] : [Socket.prototype, 'write'];
+const original = prototype[method];
+let lostConnection;
+
+prototype[method] = function (data, ...rest) {
+  // The kvorum client could retry on another connection, so it loses all of them.
+  if (lostConnection === this || (lostConnection !== undefined && to === 'kvorum')) return true;
+  if (!Buffer.from(data).includes(marker)) return original.call(this, data, ...rest);
+  if (request === 'delivered') return original.call(this, data, freeze);
+  // The process runs on, so that a bridge which does not wait for the response records its progress too early.
+  lostConnection = this;
+  report();
+  return true;
+};
