@@ -9,6 +9,7 @@ import { ErrorReporter } from './terminal/errors.js';
 import { visibleLines } from './terminal/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { endOnBrokenPipe } from './terminal/output.js';
+import { withoutSecretOption } from './terminal/token.js';
 
 interface CommandGroup {
   /** The top-level commands that the group adds. */
@@ -77,7 +78,9 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
     // Otherwise -V is recognized anywhere, and `put key -Version2` succeeds without writing.
     .enablePositionalOptions()
     .showHelpAfterError('(kvorum --help lists the commands, kvorum <command> --help the options of one)')
-    .configureOutput({ writeErr: (text) => void (isQuiet || process.stderr.write(visibleLines(text))) })
+    .configureOutput({
+      writeErr: (text) => void (isQuiet || process.stderr.write(visibleLines(withoutSecretOption(text)))),
+    })
     .exitOverride();
   const meant = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
   const added = await Promise.all((meant.length === 0 ? commandGroups : meant).map(({ load }) => load()));

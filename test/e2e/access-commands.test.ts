@@ -163,6 +163,11 @@ test('a password from stdin logs in, whatever KVORUM_TOKEN holds', async () => {
   expect(await access('token list --user ada')).toEqual([]);
 });
 
+test('a token that is given as an option is not repeated in the error', async () => {
+  const { code, stderr } = await runCommand(['access', 'whoami', '--token=hunter2'], { environment });
+  expect([code, stderr.includes('KVORUM_TOKEN'), stderr.includes('hunter2')]).toEqual([2, true, false]);
+});
+
 test('a mirror warns when only its source has access control on', async () => {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
   const cluster = loadClusterFile(writeClusterFile('target.json', [address]));

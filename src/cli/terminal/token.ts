@@ -12,3 +12,11 @@ export function tokenFromEnvironment(variable = 'KVORUM_TOKEN'): string | undefi
     `${variable} is not an access token ("kvt_", 16 hexadecimal digits, "_" and 64 more); get one with kvorum access login or kvorum access token create`,
   );
 }
+
+/** Removes the value from the parser's error for `--token=…` or `--password=…`, which could end up in a log. */
+export function withoutSecretOption(message: string): string {
+  return message.replace(
+    /(unknown option '--(?:token|password))=.*'/s,
+    "$1'; a token is read from KVORUM_TOKEN, and a password from a prompt or stdin",
+  );
+}
