@@ -63,9 +63,7 @@ async function expectExact(
   for (const { name, isAllowed, run } of calls) {
     const result = await run();
     results.add(result);
-    // A native lock first takes a lease, which every user may request.
-    const isLeaseRefused = result === 'noSpace' && name.startsWith('lock ');
-    if (isAllowed ? !allowedResults.includes(result) : result !== 'denied' && !isLeaseRefused)
+    if (isAllowed ? !allowedResults.includes(result) : result !== 'denied')
       violations.push(`${name}: ${result}`);
   }
   expect(violations).toEqual([]);
@@ -82,7 +80,11 @@ async function expectClosed(calls: readonly Call[]): Promise<void> {
   expect(wrong.map(({ name }) => name)).toEqual([]);
 }
 
-describe.each(Object.entries(protocols))('the table of the %s protocol holds', (_name, protocol) => {
+// rights.test.ts runs the native protocol in these states.
+describe.each([
+  ['HTTP', protocols.http],
+  ['etcd', protocols.etcd],
+] as const)('the table of the %s protocol holds', (_name, protocol) => {
   test('on a healthy cluster, and then without a quorum', async () => {
     const world = await prepare();
     const { cluster } = world;
@@ -105,14 +107,6 @@ describe.each(Object.entries(protocols))('the table of the %s protocol holds', (
     expect(await expectExact(callsOf(protocol, target, tokens), ['served', 'noSpace'])).toContain('noSpace');
   });
 
-  test('on a node that is catching up from before enable', async () => {
-    const world = await prepare(false);
-    const tokens = await tokensOf(world);
-    const node = await restartBeforeEnable(world);
-    await expectClosed(callsOf(protocol, await targetOf(world, tokens, node), tokens));
-    expect(nodeOf(world.cluster, node).stateMachine?.access.state.isEnabled).toBe(false);
-  });
-
   test('after a restore', async () => {
     const world = await prepare();
     const { cluster, admin } = world;
@@ -125,6 +119,17 @@ describe.each(Object.entries(protocols))('the table of the %s protocol holds', (
     await expectExact(callsOf(protocol, await targetOf(world, tokens), tokens));
   });
 });
+
+test.each(Object.entries(protocols))(
+  'the table of the %s protocol holds on a node that is catching up',
+  async (_name, protocol) => {
+    const world = await prepare(false);
+    const tokens = await tokensOf(world);
+    const node = await restartBeforeEnable(world);
+    await expectClosed(callsOf(protocol, await targetOf(world, tokens, node), tokens));
+    expect(nodeOf(world.cluster, node).stateMachine?.access.state.isEnabled).toBe(false);
+  },
+);
 
 test('the table of the etcd protocol has every method that needs a user', () => {
   const guarded = methodNames.filter((name) => !name.startsWith('Health.') && name !== 'Auth.Authenticate');

@@ -105,7 +105,7 @@ test('a range is allowed exactly if every key in it has a grant', () => {
             const refusal = missingRight(permissions, {
               operation: 'range',
               privilege: 'user',
-              keys: [{ right, start, end: stop }],
+              keys: [{ right, start, end: stop, isKey: stop === `${start}\0` }],
             });
             const isAllowed = !closed.some((key) => within(key, start, stop));
             if (isAllowed !== (refusal === undefined))

@@ -29,7 +29,7 @@ export type Protocol = (target: Target, token: string | undefined) => Operation[
 
 const native: Protocol = ({ cluster, node }, token) => {
   const name = `${node}-${token?.slice(4, 20) ?? 'guest'}`;
-  const kv = cluster.client({ name, timeoutMs: 20_000, ...(token === undefined ? {} : { token }) });
+  const kv = cluster.client({ name, timeoutMs: 3_000, ...(token === undefined ? {} : { token }) });
   for (const other of cluster.nodes) if (other !== node) cluster.cut(name, other);
   const results: Readonly<Record<string, Result>> = {
     DENIED: 'denied',
@@ -42,7 +42,7 @@ const native: Protocol = ({ cluster, node }, token) => {
     // A watch retries for as long as the node is unavailable.
     run: async () => {
       let code: string | undefined;
-      const endMs = cluster.now + 25_000;
+      const endMs = cluster.now + 4_000;
       void codeOf(row.call(kv)).then((found) => (code = found));
       await untilVirtual(cluster, () => code !== undefined || cluster.now > endMs);
       return results[code ?? 'TIMEOUT'] ?? 'served';

@@ -1,5 +1,5 @@
 // Runs the table of operations and rights over the native protocol, with exact error codes. A call must be denied
-// exactly if its user lacks one of the rights in its row. degraded.test.ts runs every protocol in every state.
+// exactly if its user lacks one of the rights in its row. degraded.test.ts has the other protocols and states.
 
 import { expect, test } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';

@@ -238,7 +238,7 @@ const rows: readonly Row[] = [
     'for (const ended of [...holders.ended]) ended();',
     '',
   ],
-  ['tokens never expire', 'expires', refusals, ' && !isExpired(token, wallMs())', ''],
+  ['tokens never expire', 'expires', refusals, '!isExpired(token, wallMs())', 'true'],
   [
     'a waiting read is not authorized again',
     'waiting',
@@ -253,7 +253,7 @@ const rows: readonly Row[] = [
     'isOwner(owner, name) ||',
     'true ||',
   ],
-  ['a token works for another user', 'forwarded', refusals, ' && token.user === userNameOf(name)', ''],
+  ['a token works for another user', 'forwarded', refusals, 'token.user === userNameOf(name)', 'true'],
   [
     'queued guesses are all tried',
     'backOff',
@@ -331,6 +331,7 @@ const rows: readonly Row[] = [
     ' && userNameOf(owner) === userNameOf(principal)',
     '',
   ],
+  ['a key after its interval is allowed', 'model', 'kv/access/intervals.ts', 'key < end', 'key <= end'],
 ];
 
 export const accessMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({

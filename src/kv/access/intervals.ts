@@ -38,6 +38,7 @@ export class Intervals {
   /** Sorted. No interval overlaps or touches the next. */
   private readonly starts: ByteString[] = [];
   private readonly ends: (ByteString | undefined)[] = [];
+  private lastMatch = -1;
 
   /** Reorders `spans`. */
   constructor(spans: KeySpan[]) {
@@ -66,18 +67,38 @@ export class Intervals {
 
   /** Whether every key of the range lies in the union. That holds for a range without keys. */
   covers({ start, end }: KeySpan): boolean {
+    const at = this.lastStartingBy(start);
+    if (at >= 0) {
+      const coveredEnd = this.ends[at];
+      if (coveredEnd === undefined || (end !== undefined && end <= coveredEnd)) return true;
+    }
+    return end !== undefined && (end <= start || end === firstKey);
+  }
+
+  /** Like `covers` for the range of one key. */
+  has(key: ByteString): boolean {
+    // A service's keys mostly lie in one interval, so the last match usually saves the search.
+    if (this.isWithin(this.lastMatch, key)) return true;
+    this.lastMatch = this.lastStartingBy(key);
+    return this.isWithin(this.lastMatch, key) || key === '';
+  }
+
+  private isWithin(at: number, key: ByteString): boolean {
+    if (at < 0) return false;
+    const end = this.ends[at];
+    return (this.starts[at] as ByteString) <= key && (end === undefined || key < end);
+  }
+
+  /** The position of the last interval that starts at or before the key, or -1. */
+  private lastStartingBy(key: ByteString): number {
     const { starts } = this;
     let low = 0;
     let high = starts.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((starts[middle] as ByteString) <= start) low = middle + 1;
+      if ((starts[middle] as ByteString) <= key) low = middle + 1;
       else high = middle;
     }
-    if (low > 0) {
-      const coveredEnd = this.ends[low - 1];
-      if (coveredEnd === undefined || (end !== undefined && end <= coveredEnd)) return true;
-    }
-    return end !== undefined && (end <= start || end === firstKey);
+    return low - 1;
   }
 }

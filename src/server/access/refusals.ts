@@ -3,9 +3,9 @@
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import { visibleJson } from '../../base/text.js';
-import { anonymousUser, isExpired, userNameOf, type AccessView } from '../../kv/access/model.js';
+import { anonymousUser, isExpired, userNameOf, type AccessView, type Token } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
-import type { KeySpan } from '../../kv/commands.js';
+import type { KeySpan, PrincipalName } from '../../kv/commands.js';
 import type { Principal } from '../api/caller.js';
 import type { Rights } from './rights.js';
 
@@ -32,7 +32,22 @@ export function hasValidToken(
 ): boolean {
   if (tokenId === undefined) return true;
   const token = table.tokens.get(tokenId);
-  return token !== undefined && token.user === userNameOf(name) && !isExpired(token, wallMs());
+  // Every request passes here, so a token that never expires does not read the clock.
+  return (
+    token !== undefined &&
+    isPrincipalOf(token, name) &&
+    (token.expiresMs === 0 || !isExpired(token, wallMs()))
+  );
+}
+
+/** The last principal that each token was found to belong to, which spares parsing it for each request. */
+const principals = new WeakMap<Token, PrincipalName>();
+
+function isPrincipalOf(token: Token, name: PrincipalName): boolean {
+  if (principals.get(token) === name) return true;
+  const isOwn = token.user === userNameOf(name);
+  if (isOwn) principals.set(token, name);
+  return isOwn;
 }
 
 /** The refusal for a principal that is not a user. */
@@ -55,7 +70,7 @@ export function missingRight(permissions: UserPermissions, rights: Rights): Refu
   }
   for (const needed of rights.keys) {
     const granted = needed.right === 'read' ? permissions.read : permissions.write;
-    if (!granted.covers(needed))
+    if (!(needed.isKey === true ? granted.has(needed.start) : granted.covers(needed)))
       return lacks(permissions, `${needed.right} access to ${describeSpan(needed)}`);
   }
   return undefined;

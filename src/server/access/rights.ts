@@ -17,6 +17,8 @@ import type { RequestFrame } from '../api/dispatcher.js';
 /** A right on a range. A single key is the range that ends just after it. */
 export interface KeyRight extends KeySpan {
   readonly right: 'read' | 'write';
+  /** The range is a single key, so a check need not read `end`. */
+  readonly isKey?: boolean;
 }
 
 /** `anyone` includes callers that are no user. `user` is any user that exists. */
@@ -162,9 +164,9 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
 }
 
 function onKey(right: KeyRight['right'], key: ByteString): KeyRight {
-  return { right, start: key, end: `${key}\0` };
+  return { right, start: key, end: `${key}\0`, isKey: true };
 }
 
 function onSpan(right: KeyRight['right'], { start, end }: KeySpan): KeyRight {
-  return { right, start, end };
+  return { right, start, end, isKey: false };
 }
