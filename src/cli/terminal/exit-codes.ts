@@ -22,7 +22,7 @@ export const exitCodes = {
   removed: 9,
   /**
    * `sim`, `chaos`: a safety guarantee was violated. `status`: members have diverged. `scrub`: a node is
-   * corrupt.
+   * corrupt. `backup`: a salvaged backup is incomplete.
    */
   safety: 10,
   /** `sim`, `chaos`: the cluster did not recover after the faults were healed. */
@@ -55,7 +55,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   lockLost: '`lock`: the lock was lost, and the command stopped',
   removed: '`start`: the node was removed from the cluster; do not restart it',
   safety:
-    '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged; `scrub`: a node is corrupt',
+    '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged; `scrub`: a node is corrupt; `backup`: a salvaged backup is incomplete',
   liveness:
     '`sim`, `chaos`: the cluster did not recover after the faults, or a leader did not step down without a quorum',
   determinism: '`sim`: two runs of one plan differed',

@@ -2,6 +2,7 @@
 
 import type { SalvageSummary } from '../../backup/header.js';
 import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
 
 export type SalvageFinding =
   /** A file that is corrupt. That alone need not lose anything. */
@@ -17,7 +18,7 @@ const summaryLinesMax = 16;
 
 export class SalvageReport {
   readonly findings: SalvageFinding[] = [];
-  isAccessLost = false;
+  private isAccessLost = false;
   private keyCount = 0;
   private readonly losses: string[] = [];
 
@@ -35,6 +36,18 @@ export class SalvageReport {
   lost(text: string): void {
     this.losses.push(text);
     this.findings.push({ kind: 'lost', text });
+  }
+
+  /** Records that access control is off in the backup. Throws `CORRUPT` without the operator's consent. */
+  loseAccess(isAllowed: boolean): void {
+    if (!isAllowed) {
+      throw new KvorumError(
+        'CORRUPT',
+        'the state of access control cannot be salvaged, so a restored cluster would be open to every client: add --without-access-control to save the keys anyway, and set up users and roles again after the restore',
+      );
+    }
+    this.isAccessLost = true;
+    this.lost('access control: it is off in a cluster that is restored from this backup');
   }
 
   key(kind: 'missing' | 'uncertain', key: ByteString, text: string): void {

@@ -133,7 +133,8 @@ class Salvage {
       (hasWholeLog && log.lastIndex > 0 ? await this.replay('log', undefined, log) : undefined);
     if (replayed === undefined) return { ...(await this.readRecords(directory, log)), hasHistory: false };
     const changesAccess = reportUnapplied(log, replayed.state.index, this.report);
-    if (changesAccess && replayed.state.isAccessEnabled !== true) this.loseAccess();
+    if (changesAccess && replayed.state.isAccessEnabled !== true)
+      this.report.loseAccess(this.options.mayLoseAccess);
     return { ...replayed, hasHistory: true };
   }
 
@@ -170,7 +171,8 @@ class Salvage {
     this.cleanups.push(() => records.close());
     const { state, appliedIndex, access, versions } = await salvageStore(directory, records, this.report);
     const changesAccess = reportUnapplied(log, appliedIndex, this.report);
-    if (access === undefined || (changesAccess && !access.isEnabled)) this.loseAccess();
+    if (access === undefined || (changesAccess && !access.isEnabled))
+      this.report.loseAccess(this.options.mayLoseAccess);
     const { pages = [], isEnabled: isAccessEnabled = false } = access ?? {};
     const accessItems = pages.flat().length;
     const parts = async function* (): AsyncGenerator<SavedPart, void> {
@@ -182,17 +184,6 @@ class Salvage {
       commitIndex: state.index,
       parts: { [Symbol.asyncIterator]: parts },
     };
-  }
-
-  private loseAccess(): void {
-    if (!this.options.mayLoseAccess) {
-      throw new KvorumError(
-        'CORRUPT',
-        'the state of access control cannot be salvaged, so a restored cluster would be open to every client: add --without-access-control to save the keys anyway, and set up users and roles again after the restore',
-      );
-    }
-    this.report.isAccessLost = true;
-    this.report.lost('access control: it is off in a cluster that is restored from this backup');
   }
 }
 

@@ -1,0 +1,94 @@
+// Mutants of the store quota, scheduled backups and salvage.
+
+import type { Mutant } from './mutant.js';
+
+type Killer = readonly [file: string, name: string];
+
+const ofQuota = (name: string): Killer => ['test/server/store-quota.test.ts', name];
+const ofSchedule = (name: string): Killer => ['test/server/scheduled-backups.test.ts', name];
+const ofSalvage = (name: string): Killer => ['test/server/salvage.test.ts', name];
+
+function mutant(
+  id: string,
+  name: string,
+  [file, find, replace]: [string, string, string],
+  killer: Killer,
+): Mutant {
+  return { id, name, edits: [{ file, find, replace }], test: { file: killer[0], name: killer[1] } };
+}
+
+const directory = 'server/backup/backup-directory.ts';
+const retention = ofSchedule('retention deletes only older backups of the same node and cluster');
+const levels = ofQuota(
+  'the quota warns, then rejects writes that add data, and a delete clears it without a compaction',
+);
+const marked = ofSalvage('a salvaged backup cannot pass for a complete one');
+
+export const dataProtectionMutants: readonly Mutant[] = [
+  mutant(
+    'DP1',
+    'the quota rejects deletes',
+    ['server/resources/store-quota.ts', ' || !operationRules[operation.kind].growsStore(operation)', ''],
+    levels,
+  ),
+  mutant(
+    'DP2',
+    'a delete frees no quota',
+    ['kv/write-txn.ts', 'this.growthBytes -= dataBytesOf(key, existing.valueBytes);', ''],
+    levels,
+  ),
+  mutant(
+    'DP3',
+    'the quota rejects the retry of an applied write',
+    ['server/api/request-service.ts', 'context.stateMachine.hasResult(command.session)', 'false'],
+    ofQuota('a retry of the applied write that reached the quota is not rejected'),
+  ),
+  mutant(
+    'DP4',
+    'retention trusts the name of a file',
+    [directory, 'this.isOwn(name, header) && ++count', '++count'],
+    retention,
+  ),
+  mutant(
+    'DP5',
+    "retention deletes another cluster's backups",
+    [directory, 'clusterId === this.options.clusterId && ', ''],
+    retention,
+  ),
+  mutant(
+    'DP6',
+    'a scheduled backup is not verified',
+    [directory, "readBackup(partial, 'all', step)", "readBackup(partial, 'header', step)"],
+    ofSchedule('a backup that fails verification gets no name, and a corrupt one is not the newest'),
+  ),
+  mutant(
+    'DP7',
+    "a scheduled backup may fill the node's disk",
+    [directory, 'bavail * bsize >= reservedBytes + checkpointBytes', 'true'],
+    ofSchedule("a backup does not take the last space of the node's own disk"),
+  ),
+  mutant(
+    'DP8',
+    'a salvaged backup is restored without consent',
+    ['server/backup/restore.ts', 'salvage === undefined || acceptDataLoss', 'salvage === undefined || true'],
+    marked,
+  ),
+  mutant(
+    'DP9',
+    'an older release can read a salvaged backup',
+    ['backup/header.ts', 'if (header.salvage !== undefined) return 3;', ''],
+    marked,
+  ),
+  mutant(
+    'DP10',
+    'a salvage applies entries after a gap',
+    ['server/backup/salvage-log.ts', 'entry.index !== index + entries.length + 1 || ', ''],
+    ofSalvage('entries after a gap in the log are not applied, and their keys are listed'),
+  ),
+  mutant(
+    'DP11',
+    'a salvage drops access control without consent',
+    ['server/backup/salvage-report.ts', 'if (!isAllowed) {', 'if (false) {'],
+    ofSalvage('the loss of access control needs consent, and is recorded'),
+  ),
+];
