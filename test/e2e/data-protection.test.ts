@@ -1,7 +1,7 @@
 // The store quota, scheduled backups and salvage, on nodes in this process with real files.
 
 import { createHash } from 'node:crypto';
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -238,6 +238,17 @@ describe('salvage', () => {
       const isGone = key === 'key-30' || key === 'deleted';
       expect(response.ok ? await response.text() : response.status).toBe(isGone ? 404 : valueOf(key));
     }
+  });
+
+  test('a truncated table is read up to the cut, and a truncated manifest hides no table', async () => {
+    const directory = corruptCopy(inLog);
+    for (const path of filesIn(directory)) {
+      if (/db\/MANIFEST/.test(path)) truncateSync(path, 10);
+      if (inHistory[0].test(path)) truncateSync(path, readFileSync(path).indexOf('value of key-50'));
+    }
+    const { header, listed } = await salvage(directory);
+    expect(listed).toEqual(keys.slice(50).map((key) => `missing ${key}`));
+    expect(header.isAccessEnabled).toBe(true);
   });
 
   test('access control is dropped only on request, and lost heads lose no key', async () => {

@@ -44,13 +44,18 @@ export class SalvagedRecords {
     const problem = isListed ? await checkLogs(directory, manifest).catch(messageOf) : manifest;
     const problems = problem === undefined ? [] : [`${directory}: ${problem}`];
     const unread = new Set(isListed ? manifest.tables.keys() : []);
+    const newest = [...unread].reduce((a, b) => Math.max(a, b), 0);
     for (const name of names) {
       const [, digits, extension] = /^(\d+)\.(log|ldb|sst)$/.exec(name) ?? [];
       if (digits === undefined) continue;
       const isLog = extension === 'log';
-      // An obsolete file may hold a record whose deletion has been compacted away.
-      if (isListed && !(isLog ? Number(digits) >= manifest.firstLog : unread.delete(Number(digits))))
-        continue;
+      const number = Number(digits);
+      // An obsolete file may hold a record whose deletion has been compacted away. A table that is newer than
+      // all listed ones is not obsolete: the end of the manifest may be lost.
+      const isInUse = isLog
+        ? !isListed || number >= manifest.firstLog
+        : unread.delete(number) || number > newest;
+      if (!isInUse) continue;
       const path = join(directory, name);
       const found = await this.addFile(isLog ? readLog(path) : readTable(path));
       if (found !== undefined) problems.push(`${path}: ${found}`);

@@ -90,7 +90,10 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
     const problem = await visitBlock({ file, bytes: size }, readHandle(fields), (_key, handle) => {
       blocks.push(readHandle(new FieldReader(handle)));
     });
-    if (problem !== undefined) return yield 'its index is unreadable, and with it the whole table';
+    if (problem !== undefined) {
+      yield 'its index is unreadable, so it is read only up to its first corrupt block';
+      blocks.splice(0, Infinity, ...leadingBlocks(await read(file, { offset: 0, bytes: size })));
+    }
     for (const block of blocks) {
       const entries: TableEntry[] = [];
       const visit = (key: ByteString, value: Buffer): void => void entries.push(tableEntryOf(key, value));
@@ -99,6 +102,24 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
   } finally {
     await file.close();
   }
+}
+
+/**
+ * Finds the data blocks without the index, as in a truncated table. They are adjacent from offset 0, and each
+ * ends with its restart offsets, of which the first is 0, their count and the trailer.
+ */
+function leadingBlocks(table: Buffer): BlockHandle[] {
+  const blocks: BlockHandle[] = [];
+  for (let offset = 0, end = 8; end + trailerBytes <= table.length; end++) {
+    if (table[end] !== uncompressed) continue;
+    const restarts = table.readUInt32LE(end - 4);
+    const restartsAt = end - 4 - 4 * restarts;
+    if (restarts === 0 || restartsAt <= offset || table.readUInt32LE(restartsAt) !== 0) continue;
+    if (!hasValidChecksum(table.subarray(offset, end + trailerBytes))) continue;
+    blocks.push({ offset, bytes: end - offset });
+    offset = end + trailerBytes;
+  }
+  return blocks;
 }
 
 /** Visits the entries of a block if its checksum is valid. Otherwise describes the problem. */
