@@ -7,6 +7,7 @@ import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
 import { deploymentMutants } from './deployment.js';
+import { dataProtectionMutants } from './data-protection.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
@@ -67,6 +68,7 @@ export const mutants: readonly Mutant[] = [
   ...memberCommandMutants,
   ...restoreMutants,
   ...scrubMutants,
+  ...dataProtectionMutants,
   ...recoveryMutants,
   ...etcdApiMutants,
   ...taskMutants,
