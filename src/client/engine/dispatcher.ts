@@ -81,20 +81,21 @@ export class Dispatcher {
   }
 
   private pumpWrites(leader: Connection, nowMs: number): void {
-    const { resends, writes } = this.queues;
+    const { queues } = this;
+    const { resends } = queues;
     for (let request = resends.first; request !== undefined; request = resends.first) {
       if (!leader.hasCapacity(nowMs)) return;
       resends.remove(request);
       if (this.isTooNew(request, leader)) continue;
       // No copy is in flight and its session may have expired, so a new stamp is safe and avoids a rejection.
-      if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) writes.add(request);
+      if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) queues.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
-    for (let request = writes.first; request !== undefined; request = writes.first) {
+    for (let request = queues.nextWrite; request !== undefined; request = queues.nextWrite) {
       if (!leader.hasCapacity(nowMs)) return;
       if (this.isTooNew(request, leader)) continue;
       if (!this.sessions.stampNext(request, leader.clusterTime, nowMs)) return;
-      writes.remove(request);
+      queues.unstampedQueueOf(request).remove(request);
       this.sendWrite(request, leader, nowMs);
     }
   }

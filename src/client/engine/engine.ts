@@ -21,7 +21,7 @@ import { Dispatcher } from './dispatcher.js';
 import { abandonedError, outcomeSuffix, deadlineError } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
 import { clockReadingOf, msBetween, type ClockReading } from './liveness.js';
-import { RequestQueues } from './request-queues.js';
+import { isUrgent, RequestQueues } from './request-queues.js';
 import {
   createRequest,
   type PendingRequest,
@@ -337,11 +337,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const tooLarge = tooLargeError(request.request);
     if (tooLarge !== undefined) return tooLarge;
     const { requestsMax, requestBytesMax } = this.context.limits;
-    if (this.deadlines.size >= requestsMax) {
+    if (this.deadlines.size >= requestsMax && !isUrgent(request)) {
       const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
     }
-    if (this.pendingBytes + request.bytes > requestBytesMax) {
+    if (this.pendingBytes + request.bytes > requestBytesMax && !isUrgent(request)) {
       const message = `the pending requests of this client hold ${this.pendingBytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
     }

@@ -20,11 +20,16 @@ export class RequestQueue extends AscendingMap<PendingRequest> {
   }
 }
 
+export function isUrgent({ request }: PendingRequest): boolean {
+  return request.kind === 'write' && request.isUrgent === true;
+}
+
 export class RequestQueues {
   /** Writes that have their stamp already. */
   readonly resends = new RequestQueue();
   /** Writes that need a stamp. */
-  readonly writes = new RequestQueue();
+  private readonly writes = new RequestQueue();
+  private readonly urgentWrites = new RequestQueue();
   readonly leaderReads = new RequestQueue();
   readonly reads = new RequestQueue();
   readonly statuses = new RequestQueue();
@@ -33,10 +38,18 @@ export class RequestQueues {
 
   /** Whether nothing is ready to send. Requests that are backing off do not count. */
   get isEmpty(): boolean {
-    return (
-      this.resends.size + this.writes.size + this.leaderReads.size + this.reads.size + this.statuses.size ===
-      0
-    );
+    const writeCount = this.resends.size + this.writes.size + this.urgentWrites.size;
+    return writeCount + this.leaderReads.size + this.reads.size + this.statuses.size === 0;
+  }
+
+  /** The write that gets the next stamp. */
+  get nextWrite(): PendingRequest | undefined {
+    return this.urgentWrites.first ?? this.writes.first;
+  }
+
+  /** The queue in which a write waits for its stamp. */
+  unstampedQueueOf(request: PendingRequest): RequestQueue {
+    return isUrgent(request) ? this.urgentWrites : this.writes;
   }
 
   add(request: PendingRequest): void {
@@ -62,7 +75,7 @@ export class RequestQueues {
   private queueOf(request: PendingRequest): RequestQueue {
     switch (request.lane) {
       case 'write':
-        return request.session === undefined ? this.writes : this.resends;
+        return request.session === undefined ? this.unstampedQueueOf(request) : this.resends;
       case 'read':
         return request.needsLeader ? this.leaderReads : this.reads;
       case 'status':

@@ -2,9 +2,12 @@
 
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
+import { mebibyte } from '../../../src/base/settings.js';
+import { engineBytesMax } from '../../../src/gateway/engine.js';
+import { anonymous } from '../../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
-import { EtcdNode, statusOf } from './harness.js';
+import { EtcdNode, statusOf, untilVirtual } from './harness.js';
 
 let cluster: TestCluster;
 let node: EtcdNode;
@@ -49,6 +52,16 @@ test('a lease is listed with its keys and its running TTL, and any user can revo
   expect((await node.call('Lease.LeaseTimeToLive', { ID })).TTL).toBe(-1);
 });
 
+test('the keys of a lease count against the memory for responses', async () => {
+  const small = new EtcdNode(cluster, followerOf(cluster), { bufferedBytesMax: 1_000 });
+  const { ID } = await grant(30);
+  await node.put('k'.repeat(2_000), 'v', { lease: Number(ID) });
+  expect(await statusOf(small.call('Lease.LeaseTimeToLive', { ID, keys: true }))).toBe(
+    '8 etcdserver: too many requests',
+  );
+  expect(await statusOf(small.call('Lease.LeaseTimeToLive', { ID }))).toBe('OK');
+});
+
 test('keep-alives of one tick become one command, are answered in order, and a half-close ends the stream', async () => {
   const [short, long] = [(await grant(30)).ID, (await grant(60)).ID];
   const execute = vi.spyOn(node.backend, 'execute');
@@ -64,6 +77,47 @@ test('keep-alives of one tick become one command, are answered in order, and a h
     [long, 60],
   ]);
   expect([await stream.ended(), execute.mock.calls.length]).toEqual(['OK', 1]);
+});
+
+test('the keep-alives that await a response are bounded over all streams', async () => {
+  const stuck = new EtcdNode(cluster, followerOf(cluster));
+  let leaseCount = 0;
+  vi.spyOn(stuck.backend, 'execute').mockImplementation((command) => {
+    if (command.kind === 'write' && command.operation.kind === 'keepLeases')
+      leaseCount += command.operation.leaseIds.length;
+    return new Promise(() => undefined);
+  });
+  const streams = Array.from({ length: 12 }, (_stream, index) =>
+    stuck
+      .open('Lease.LeaseKeepAlive')
+      .send(...Array.from({ length: 2_000 }, (_, at) => ({ ID: BigInt(1 + 2_000 * index + at) }))),
+  );
+  await untilVirtual(cluster, () => leaseCount >= 20_000);
+  await cluster.advance(10);
+  expect(leaseCount).toBeLessThanOrEqual(20_000 + streams.length);
+  for (const stream of streams) stream.cancel();
+});
+
+test('a keep-alive overtakes queued writes, and is accepted when no more writes are', async () => {
+  const { ID } = await grant(30);
+  const put = (valueBytes: number, signal?: AbortSignal) => {
+    const operation = { kind: 'put', key: 'k', value: new Uint8Array(valueBytes) } as const;
+    return node.backend.execute({ kind: 'write', operation }, { principal: anonymous, signal });
+  };
+  const backlog = new AbortController();
+  let write: Promise<{ revision: number }> | undefined;
+  // The backlog arrives just before the keep-alive's command, and only its first write is not taken back.
+  const execute = vi.spyOn(node.backend, 'execute').mockImplementationOnce((command, call) => {
+    execute.mockRestore();
+    write = put(mebibyte - 1);
+    for (let bytes = mebibyte; bytes < engineBytesMax; bytes += mebibyte)
+      put(mebibyte - 1, backlog.signal).catch(() => undefined);
+    const renewal = node.backend.execute(command, call);
+    backlog.abort();
+    return renewal;
+  });
+  const [response] = await node.open('Lease.LeaseKeepAlive').send({ ID }).take(1);
+  expect([response?.TTL, (await write)?.revision]).toEqual([30, (response?.header?.revision ?? NaN) + 1]);
 });
 
 test('a keep-alive that fails ends the stream instead of reporting TTL 0', async () => {

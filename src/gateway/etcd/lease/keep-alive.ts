@@ -22,11 +22,14 @@ interface Batch {
 
 /** Requests of one stream that may await their responses. */
 const pendingMax = 2_000;
+/** While this many await their responses on the node, only one of each stream is read at a time. */
+const nodePendingMax = 20_000;
 
 export class KeepAlives {
   private readonly context: EtcdContext;
   /** The batch that each principal is still filling. */
   private readonly batches = new Map<string, Batch>();
+  private nodePending = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
@@ -49,7 +52,7 @@ export class KeepAlives {
             out.send(response);
           });
           responded.catch(reject);
-          if (pending >= pendingMax) await responded;
+          if (pending >= pendingMax || this.nodePending >= nodePendingMax) await responded;
           if (!out.isWritable) await out.drained();
         }
         await responded;
@@ -65,7 +68,8 @@ export class KeepAlives {
       const { positions, result } = this.batchOf(call.principal);
       const position = positions.get(Number(ID)) ?? positions.size;
       positions.set(Number(ID), position);
-      const { revision, leases } = await result;
+      this.nodePending++;
+      const { revision, leases } = await result.finally(() => this.nodePending--);
       const renewal = leases?.[position];
       if (renewal === undefined) throw etcdErrors.timedOut;
       if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
@@ -87,7 +91,11 @@ export class KeepAlives {
       .then(() => {
         if (this.batches.get(name)?.positions === positions) this.batches.delete(name);
         const operation = { kind: 'keepLeases', leaseIds: [...positions.keys()] } as const;
-        return backend.execute({ kind: 'write', operation }, { principal, timeoutMs: stepTimeoutMs });
+        // Callers share an engine, and one caller's backlog of writes must not let another's lease expire.
+        return backend.execute(
+          { kind: 'write', operation, isUrgent: true },
+          { principal, timeoutMs: stepTimeoutMs },
+        );
       })
       .catch((error: unknown) => {
         const status = toEtcdError(error);

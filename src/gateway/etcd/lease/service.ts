@@ -12,6 +12,8 @@ import { KeepAlives } from './keep-alive.js';
 
 const ttlSecondsMin = 2;
 const pageLimit = 10_000;
+/** The memory that one key or lease takes in a response, besides the key's bytes. */
+const listItemBytes = 64;
 const afterAllKeys = '\xff'.repeat(kvLimits.keyBytesMax);
 
 export class LeaseService {
@@ -85,7 +87,10 @@ export class LeaseService {
           onLeader: true,
         } as const;
         const page = await context.backend.query(query, context.step(call));
-        for (const { key } of page.keys) keys.push(key);
+        for (const { key } of page.keys) {
+          context.hold(call, key.length + listItemBytes);
+          keys.push(key);
+        }
         if (page.more) continue;
         const [TTL, grantedTTL] = [Math.floor(page.remainingMs / 1_000), Math.ceil(page.ttlMs / 1_000)];
         return { header: context.header(), ID, TTL, grantedTTL, keys };
@@ -105,7 +110,7 @@ export class LeaseService {
         { kind: 'leases', after, limit: pageLimit },
         context.step(call),
       );
-      context.hold(call, 64 * page.leases.length);
+      context.hold(call, listItemBytes * page.leases.length);
       for (const { leaseId } of page.leases) leases.push({ ID: BigInt(leaseId) });
       if (!page.more) return { header: context.header(), leases };
     }
