@@ -9,6 +9,7 @@ import {
   type OutgoingHttpHeaders,
 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, test } from 'vitest';
 import { etcdErrors } from '../../src/gateway/etcd/errors.js';
 import { encodeFrame, framePrefix } from '../../src/gateway/etcd/grpc/framing.js';
@@ -21,6 +22,7 @@ import {
 } from '../../src/gateway/etcd/service.js';
 import { systemClock } from '../../src/server/platform.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
+import { PerTickCounter } from '../gateway/etcd/per-tick-counter.js';
 import { startNode, stopAll } from '../transport/harness.js';
 import { aWhile, until } from '../waiting.js';
 
@@ -216,6 +218,44 @@ test('a response that fails after its first part is reset, and not with REFUSED_
   }
   const { dial } = await serve({ unary: () => Promise.resolve(new PartedResponse(100, parts())) });
   expect(await call(dial(), request)).toBe(`reset ${constants.NGHTTP2_INTERNAL_ERROR}`);
+});
+
+test('a large response is encoded over many event-loop ticks, and arrives whole', async () => {
+  const counter = new PerTickCounter();
+  const response = {
+    responses: [{ response_range: { kvs: Array.from({ length: 10_000 }, () => counter.countingRecord()) } }],
+  };
+  const { dial } = await serve({
+    unary: (running) => ((running.heldBytes = 2 ** 21), Promise.resolve(response)),
+  });
+  const received = await buffer(open(dial(), '/etcdserverpb.KV/Txn').end(framePrefix(0)));
+  expect(counter.highest).toBeLessThanOrEqual(1_000);
+  expect(received.equals(encodeFrame('TxnResponse', response))).toBe(true);
+});
+
+test('a flood of calls is dispatched over many event-loop ticks, so that heartbeats run in between', async () => {
+  const counter = new PerTickCounter();
+  const unary = (): Promise<object> => {
+    counter.count();
+    // With this cost, the time slice ends after each piece of input, which holds about 300 calls.
+    for (const endMs = performance.now() + 0.05; performance.now() < endMs;);
+    return Promise.resolve({});
+  };
+  const { dial } = await serve({ unary });
+  const session = dial();
+  await call(session, request);
+  const statuses = await Promise.all(Array.from({ length: 2_000 }, () => call(session, request)));
+  expect(new Set(statuses)).toEqual(new Set(['0']));
+  expect(counter.highest).toBeLessThan(1_000);
+});
+
+test('pings are answered', async () => {
+  const session = (await serve()).dial();
+  await call(session, request);
+  const payload = Buffer.from('12345678');
+  expect(await new Promise((resolve) => session.ping(payload, (_error, _ms, echo) => resolve(echo)))).toEqual(
+    payload,
+  );
 });
 
 test('a connection beyond the limit of clients is told so', async () => {

@@ -221,6 +221,19 @@ describe('Put, DeleteRange and Compact', () => {
     expect(pairs((await range({ key: 'g/a' })).kvs)).toEqual(['g/a=written']);
   });
 
+  test('a node that lags far behind rejects a write whose response it would have to read, before sending it', async () => {
+    const lagging = new EtcdNode(cluster, followerOf(cluster));
+    const revision = await lagging.put('lag');
+    const execute = vi.spyOn(lagging.backend, 'execute');
+    execute.mockResolvedValueOnce({ revision: revision + 10_000 } as never);
+    await lagging.put('lag');
+    expect(await statusOf(lagging.put('lag', 'v', { prev_kv: true }))).toBe(timedOut);
+    expect(
+      await statusOf(lagging.call('KV.Txn', { success: [put('lag'), { request_range: { key: 'lag' } }] })),
+    ).toBe(timedOut);
+    expect(execute).toHaveBeenCalledTimes(1);
+  });
+
   test('a write that may have taken effect is reported as timed out, whatever its code', async () => {
     const execute = vi.spyOn(node.backend, 'execute');
     execute.mockRejectedValueOnce(new KvorumError('NO_SPACE', 'full', { outcome: 'unknown' }));

@@ -1,6 +1,7 @@
 // etcd's Watch service on a follower, in virtual time.
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { KvorumError } from '../../../src/base/errors.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, pairs, untilVirtual, type Given, type Received, type TestStream } from './harness.js';
@@ -217,6 +218,24 @@ describe('failures', () => {
     stopping.server.close();
     expect(await stream.ended()).toBe('14 etcdserver: server stopped');
   });
+
+  test.each([
+    ['TIMEOUT', 'no leader'],
+    ['OVERLOADED', 'request timed out'],
+    ['DENIED', 'request timed out'],
+  ] as const)(
+    'with hasleader, a ReadIndex that fails with %s ends the stream with "%s"',
+    async (code, text) => {
+      const readIndex = vi
+        .spyOn(node.backend, 'readIndex')
+        .mockRejectedValueOnce(new KvorumError(code, 'failed'));
+      const stream = node
+        .open('Watch.Watch', { requiresLeader: true })
+        .send({ create_request: { key: 'a' } });
+      expect(await stream.ended()).toBe(`14 etcdserver: ${text}`);
+      readIndex.mockRestore();
+    },
+  );
 
   test('an isolated node ends its streams, with "no leader" only for hasleader', async () => {
     const request = { create_request: { key: 'a' } };

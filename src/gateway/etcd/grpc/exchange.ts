@@ -4,9 +4,10 @@
 // themselves and a write would be applied twice.
 
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { EtcdError, grpcCodes, toEtcdError } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { byteLengthOf, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import {
   PartedResponse,
@@ -153,9 +154,25 @@ export class GrpcExchange implements ResponseStream<Response> {
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
-    const { request, response } = methods[this.name];
+    const { request } = methods[this.name];
     const result = await this.server.unary(this.name, decodeMessage(request, bytes), this.call);
-    if (!(result instanceof PartedResponse)) return this.send(result);
+    if (result instanceof PartedResponse) await this.sendParts(result);
+    else if (this.call.heldBytes >= largeResponseBytes) await this.sendLarge(result);
+    else this.send(result);
+  }
+
+  private async sendLarge(response: Response): Promise<void> {
+    const pieces = await encodeInSlices(methods[this.name].response, response, async () => {
+      await new Promise((resolve) => setImmediate(resolve));
+      if (this.isOver) throw etcdErrors.cancelled;
+    });
+    if (this.isOver) return;
+    for (const piece of [framePrefix(byteLengthOf(pieces)), ...pieces])
+      if (piece.length > 0) this.write(piece);
+  }
+
+  private async sendParts(result: PartedResponse<Response>): Promise<void> {
+    const { response } = methods[this.name];
     if (this.isOver) return;
     this.isWithinMessage = true;
     this.write(framePrefix(result.byteLength));

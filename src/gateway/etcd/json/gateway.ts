@@ -5,12 +5,14 @@ import { assert } from '../../../base/assert.js';
 import { addressOf, type ApiRequest, type ApiResponse } from '../../../base/http.js';
 import { principalOf } from '../../../server/api/caller.js';
 import type { Backend } from '../../backend.js';
+import { largeBodyBytes, ParseQueue } from '../../http/parse-queue.js';
 import { etcdVersion } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError, type GrpcCode } from '../errors.js';
 import { parseTimeout } from '../grpc/framing.js';
 import { encodeMessage } from '../proto/binary.js';
 import { fromJson, toJson } from '../proto/json.js';
 import { methodNames, methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { EtcdCall, PartedResponse, requestBytesMax, type EtcdServer } from '../service.js';
 import { parseBody } from './body.js';
@@ -44,10 +46,12 @@ const severalRequests = new EtcdError(
 export class JsonGateway {
   private readonly server: EtcdServer;
   private readonly backend: Pick<Backend, 'env' | 'readiness'>;
+  private readonly parses: ParseQueue;
 
   constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'readiness'>) {
     this.server = server;
     this.backend = backend;
+    this.parses = new ParseQueue(backend.env);
   }
 
   async handle(request: ApiRequest): Promise<ApiResponse> {
@@ -59,7 +63,9 @@ export class JsonGateway {
       if (name === undefined) throw notFound;
       if (request.method !== 'POST') throw wrongMethod;
       request.admit();
-      const messages = requestsOf(name, await request.body(bodyBytesMax));
+      const body = await request.body(bodyBytesMax);
+      const parse = (): Request[] => requestsOf(name, body);
+      const messages = body.length < largeBodyBytes ? parse() : await this.parses.run(parse, request.signal);
       const call = this.callOf(request);
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)
@@ -103,7 +109,10 @@ export class JsonGateway {
   ): Promise<ApiResponse> {
     const result = await this.server.unary(name, message ?? fromJson(methods[name].request, {}), call);
     assert(!(result instanceof PartedResponse), 'the JSON gateway accepts no response in parts');
-    return respond(200, toJson(methods[name].response, result));
+    const { response } = methods[name];
+    if (call.heldBytes < largeResponseBytes) return respond(200, toJson(response, result));
+    const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
+    return { status: 200, headers, body: Buffer.concat(await stringifyInSlices(response, result, pause)) };
   }
 
   /** The status line waits for the first message, so that an immediate failure has its HTTP status. */

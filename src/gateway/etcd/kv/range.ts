@@ -26,6 +26,8 @@ export interface RangeResult {
 /** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
 export const keptBytesMax = 4 * 1_048_576;
 const partRecordsMax = 1_000;
+/** Sorting many more new records at once would block the event loop. Sorted ones are only merged with them. */
+const unsortedRecordsMax = 10_000;
 
 export function checkRange({ key, sort_order, sort_target }: RangeRequest): void {
   if (key === '') throw etcdErrors.emptyKey;
@@ -117,7 +119,9 @@ async function readSorted(view: View, span: KeySpan, request: RangeRequest): Pro
   const records: KeyRecord[] = [];
   let count = 0;
   let selected = 0;
+  let selectedAtLastSort = 0;
   const keepBest = (): void => {
+    selectedAtLastSort = selected;
     for (const dropped of records.sort(compare).splice(limit))
       view.context.hold(view.call, -heldBytesOf(dropped));
   };
@@ -130,7 +134,7 @@ async function readSorted(view: View, span: KeySpan, request: RangeRequest): Pro
       // A copy, so that one kept value does not retain the memory of its whole page.
       records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
     }
-    if (records.length > limit) keepBest();
+    if (records.length > limit || selected - selectedAtLastSort >= unsortedRecordsMax) keepBest();
   }
   keepBest();
   return { records, more: selected > limit, count };

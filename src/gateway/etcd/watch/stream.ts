@@ -4,7 +4,7 @@
 import type { TimerHandle } from '../../../base/env.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { EtcdContext } from '../context.js';
-import { etcdErrors, type EtcdError } from '../errors.js';
+import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { spanOf } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
@@ -139,9 +139,11 @@ class WatchStream implements WatcherOwner {
   private async readIndex(): Promise<void> {
     try {
       await this.context.backend.readIndex(this.context.step(this.call));
-    } catch {
-      // The Go client gives up on "no leader", and resumes on another node after any other UNAVAILABLE.
-      throw this.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.timedOut;
+    } catch (error) {
+      // The Go client gives up on "no leader", and resumes after any other UNAVAILABLE. It must resume if this
+      // node is only overloaded or stopping, or if its token has expired.
+      const isLeaderless = toEtcdError(error) === etcdErrors.timedOut;
+      throw isLeaderless && this.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.timedOut;
     }
   }
 
@@ -195,7 +197,7 @@ class WatchStream implements WatcherOwner {
       this.notifyTimer = undefined;
       const silentSinceMs = context.nowMs() - progressMs;
       for (const watcher of this.watchers.values()) {
-        if (!watcher.request.progress_notify) continue;
+        if (!watcher.options.wantsProgress) continue;
         if (watcher.sentAtMs <= silentSinceMs && this.out.isWritable) watcher.notifyProgress();
         this.scheduleNotifications();
       }

@@ -31,6 +31,16 @@ export interface WatcherOwner {
   fail(error: EtcdError): void;
 }
 
+/** What a watch keeps of its create request, whose keys and filters may take megabytes that no limit counts. */
+interface WatcherOptions {
+  readonly startRevision: Revision;
+  readonly dropsPuts: boolean;
+  readonly dropsDeletes: boolean;
+  readonly wantsPrevious: boolean;
+  readonly wantsProgress: boolean;
+  readonly wantsFragments: boolean;
+}
+
 /** Small, so that the events of a slow stream wait in the node's watch buffers, which watchers share. */
 const creditBytes = 16_384;
 /** Collecting more of one revision needs the node's permit. */
@@ -39,7 +49,7 @@ const revisionBytesMax = 128 * 1_048_576;
 
 export class Watcher implements WatchReader, Assembler {
   readonly id: bigint;
-  readonly request: Message<'WatchCreateRequest'>;
+  readonly options: WatcherOptions;
   /** The time of the last response. */
   sentAtMs = 0;
   private readonly owner: WatcherOwner;
@@ -59,17 +69,24 @@ export class Watcher implements WatchReader, Assembler {
   constructor(owner: WatcherOwner, id: bigint, request: Message<'WatchCreateRequest'>, reported: Revision) {
     this.owner = owner;
     this.id = id;
-    this.request = request;
+    this.options = {
+      startRevision: request.start_revision,
+      dropsPuts: request.filters.includes('NOPUT'),
+      dropsDeletes: request.filters.includes('NODELETE'),
+      wantsPrevious: request.prev_kv,
+      wantsProgress: request.progress_notify,
+      wantsFragments: request.fragment,
+    };
     this.reported = reported;
-    this.dropsAllEvents = request.filters.includes('NOPUT') && request.filters.includes('NODELETE');
+    this.dropsAllEvents = this.options.dropsPuts && this.options.dropsDeletes;
   }
 
   /** Watches the changes after `revision`. Resolves once the create request has been answered. */
   open(span: KeySpan, revision: Revision): Promise<void> {
-    const { filters, prev_kv } = this.request;
+    const { dropsPuts, dropsDeletes, wantsPrevious } = this.options;
     const { context, call } = this.owner;
-    const only = filters.includes('NOPUT') ? 'deletes' : filters.includes('NODELETE') ? 'puts' : 'all';
-    const previous = prev_kv && !this.dropsAllEvents;
+    const only = dropsPuts ? 'deletes' : dropsDeletes ? 'puts' : 'all';
+    const previous = wantsPrevious && !this.dropsAllEvents;
     const watch = {
       ranges: [span],
       from: 'place',
@@ -93,7 +110,7 @@ export class Watcher implements WatchReader, Assembler {
   syncedRevision(): Revision | undefined {
     const revision =
       this.onAnswered === undefined && this.partial.length === 0 ? this.handle?.syncedRevision() : undefined;
-    return revision !== undefined && revision >= Math.max(this.request.start_revision, this.reported)
+    return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reported)
       ? revision
       : undefined;
   }
@@ -210,7 +227,7 @@ export class Watcher implements WatchReader, Assembler {
   private sendEvents(events: readonly Event[]): void {
     const revision = events.at(-1)?.kv?.mod_revision;
     if (revision === undefined) return;
-    const fragments = this.request.fragment ? fragmentsOf(events) : [events];
+    const fragments = this.options.wantsFragments ? fragmentsOf(events) : [events];
     fragments.forEach((some, at) =>
       this.send({ events: some, fragment: at < fragments.length - 1 }, revision),
     );

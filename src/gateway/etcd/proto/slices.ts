@@ -1,0 +1,95 @@
+// Encodes a large response a slice at a time, and pauses between slices. Encoding the largest responses in one
+// event-loop tick would take longer than an election timeout.
+
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import { encodeMessage } from './binary.js';
+import { toJson } from './json.js';
+import { schemaOf, type AnyMessage, type MessageInit, type MessageName } from './schema.js';
+
+/** A response that holds less memory is encoded at once, in a few milliseconds. */
+export const largeResponseBytes = 1_048_576;
+
+const sliceRecordsMax = 1_000;
+const sliceBytesMax = 1_048_576;
+
+/** Resolves in a later event-loop tick. It may reject to end the encoding. */
+type Pause = () => Promise<void>;
+
+/** Returns pieces that concatenate to the message's protobuf encoding. */
+export async function encodeInSlices<Name extends MessageName>(
+  name: Name,
+  message: MessageInit<Name>,
+  pause: Pause,
+): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  for (const { name: field, number, type } of schemaOf(name).fields) {
+    const value = (message as AnyMessage)[field];
+    const only = (some: unknown): Uint8Array => encodeMessage(name, { [field]: some } as MessageInit<Name>);
+    if (value === undefined) continue;
+    if (type.kind !== 'message') {
+      pieces.push(only(value));
+    } else if (type.name === 'KeyValue' && Array.isArray(value)) {
+      for await (const slice of slicesOf(value as MessageInit<'KeyValue'>[], pause)) pieces.push(only(slice));
+    } else {
+      for (const item of [value].flat()) {
+        const nested = await encodeInSlices(type.name, item as AnyMessage, pause);
+        const prefix = new BinaryWriter().tag(number, WireType.LengthDelimited).uint32(byteLengthOf(nested));
+        pieces.push(prefix.finish(), ...nested);
+      }
+    }
+  }
+  return pieces;
+}
+
+/** Returns pieces that concatenate to the message's JSON text. */
+export async function stringifyInSlices<Name extends MessageName>(
+  name: Name,
+  message: MessageInit<Name>,
+  pause: Pause,
+): Promise<Uint8Array[]> {
+  const members: Uint8Array[][] = [];
+  for (const { name: field, type, isRepeated } of schemaOf(name).fields) {
+    const value = (message as AnyMessage)[field];
+    const only = (some: unknown): unknown => toJson(name, { [field]: some } as MessageInit<Name>)[field];
+    if (value === undefined) continue;
+    if (type.kind !== 'message') {
+      const json = only(value);
+      if (json !== undefined) members.push([Buffer.from(`"${field}":${JSON.stringify(json)}`)]);
+      continue;
+    }
+    const items: Uint8Array[][] = [];
+    if (type.name === 'KeyValue' && isRepeated) {
+      for await (const slice of slicesOf(value as MessageInit<'KeyValue'>[], pause))
+        items.push([Buffer.from(JSON.stringify(only(slice))).subarray(1, -1)]);
+    } else {
+      for (const item of [value].flat())
+        items.push(await stringifyInSlices(type.name, item as AnyMessage, pause));
+    }
+    if (items.length > 0)
+      members.push(isRepeated ? joined(`"${field}":[`, items, ']') : joined(`"${field}":`, items, ''));
+  }
+  return joined('{', members, '}');
+}
+
+export function byteLengthOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** Pauses before each slice. */
+async function* slicesOf(
+  records: readonly MessageInit<'KeyValue'>[],
+  pause: Pause,
+): AsyncGenerator<MessageInit<'KeyValue'>[]> {
+  for (let start = 0, end = 0; start < records.length; start = end) {
+    await pause();
+    const endMax = Math.min(records.length, start + sliceRecordsMax);
+    for (let bytes = 0; end < endMax && bytes < sliceBytesMax; end++)
+      bytes += (records[end]?.key?.length ?? 0) + (records[end]?.value?.length ?? 0);
+    yield records.slice(start, end);
+  }
+}
+
+function joined(open: string, items: readonly Uint8Array[][], close: string): Uint8Array[] {
+  const separated = items.flatMap((pieces, at) => (at === 0 ? pieces : [Buffer.from(','), ...pieces]));
+  return [Buffer.from(open), ...separated, Buffer.from(close)];
+}
