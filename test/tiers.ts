@@ -40,6 +40,7 @@ export const slowFiles: readonly string[] = [
   'test/docs/api.test.ts',
   'test/exhaustiveness.test.ts',
   'test/gateway/etcd/kv.test.ts',
+  'test/gateway/etcd/simulation.test.ts',
   'test/gateway/etcd/watch.test.ts',
   'test/gateway/http/idempotency.test.ts',
   'test/gateway/http/keys.test.ts',

@@ -18,6 +18,7 @@ import {
 } from '../../src/sim/index.js';
 import { iterations } from '../iterations.js';
 import { backendOf } from './backends.js';
+import { injectFaults } from './faults.js';
 
 const seedCount = Number(process.env['KVORUM_HTTP_SEEDS'] || iterations(8, 1));
 const faultsMs = 8_000;
@@ -45,30 +46,10 @@ class Run {
     const relayed = this.increment(cluster.client({ name: 'outside', timeoutMs: 3_000 }));
     const confine = (): void => cluster.partition(['outside'], cluster.nodes.slice(1));
     confine();
-    for (const endMs = cluster.now + faultsMs; cluster.now < endMs;) {
-      await cluster.advance(prng.integer(100, 700));
-      const undo = this.inject();
-      await cluster.advance(prng.integer(50, 1_500));
-      undo();
-      confine();
-    }
+    await injectFaults(cluster, prng, faultsMs, confine);
     this.isOver = true;
     await Promise.all([...callers, relayed]);
     cluster.heal();
-  }
-
-  /** Returns the function that ends the fault. */
-  private inject(): () => void {
-    const { cluster, prng } = this;
-    const node = (prng.chance(0.6) ? cluster.leader : undefined) ?? prng.pick(cluster.nodes);
-    const others = cluster.nodes.filter((name) => name !== node);
-    const kind = prng.pick(['crash', 'kill', 'pause', 'isolate', 'cutFrom', 'cutTo'] as const);
-    if (kind === 'isolate') cluster.partition([node], others);
-    else if (kind === 'cutFrom') cluster.cut(node, prng.pick(others));
-    else if (kind === 'cutTo') cluster.cut(prng.pick(others), node);
-    else cluster[kind](node);
-    if (kind === 'pause') return () => cluster.resume(node);
-    return kind === 'crash' || kind === 'kill' ? () => cluster.restart(node) : () => cluster.heal();
   }
 
   private async call(name: string): Promise<void> {
