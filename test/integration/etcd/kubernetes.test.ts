@@ -11,7 +11,7 @@ import {
   untilAllCaughtUp,
   type TestCluster,
 } from '../../e2e/processes.js';
-import { AbortWait, testTimeoutMs, until } from '../../waiting.js';
+import { AbortWait, aWhile, testTimeoutMs, until } from '../../waiting.js';
 import { KubeApiserver } from '../kube-apiserver.js';
 import { describeWithProgram } from '../programs.js';
 
@@ -110,6 +110,9 @@ async function watch(collection: string): Promise<string[]> {
   return events;
 }
 
+/** While a node restarts, the writers slow down to leave it the CPU. */
+let isRestarting = false;
+
 async function killLeaders(writers: readonly Writer[]): Promise<void> {
   const { cluster, client } = kvorum;
   const untilProgress = async (): Promise<void> => {
@@ -121,8 +124,10 @@ async function killLeaders(writers: readonly Writer[]): Promise<void> {
     const leader = await currentLeader(client);
     await cluster.kill(leader);
     await untilProgress();
+    isRestarting = true;
     cluster.start(leader);
     await untilAllCaughtUp(cluster, client);
+    isRestarting = false;
   }
 }
 
@@ -156,7 +161,10 @@ describeWithProgram('kube-apiserver', 'kube-apiserver', (program) => {
     await Promise.all([
       killLeaders(writers).finally(() => (isKilling = false)),
       ...writers.map(async (writer) => {
-        while (isKilling) await writer.writeObject();
+        while (isKilling) {
+          await writer.writeObject();
+          if (isRestarting) await aWhile(500);
+        }
       }),
     ]);
     for (const [index, { expected, retries }] of writers.entries()) {

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cleanUpAll, startProgram, untilPrints } from '../../../e2e/processes.js';
-import { waitTimeoutMs } from '../../../waiting.js';
+import { cleanUpAll, connectTo, startProgram, untilPrints } from '../../../e2e/processes.js';
+import { aWhile, until, waitTimeoutMs } from '../../../waiting.js';
 import { describeWithProgram } from '../../programs.js';
 import { startKvorum } from './node.js';
 
@@ -48,6 +48,28 @@ describeWithProgram('etcdctl', 'etcdctl', (program) => {
   test('runs a command under a lock, and releases the lock', async () => {
     expect(await run('lock', 'locks/report', 'echo', 'held')).toBe('held\n');
     expect(await run('get', '--prefix', 'locks/')).toBe('');
+  });
+
+  test('a native lock and a lock of etcdctl with the same name exclude each other', async () => {
+    const kv = await connectTo([address]);
+    const untilBothContend = async (): Promise<void> => {
+      await until(async () => (await kv.count({ prefix: 'shared/' })) === 2, 'two contenders');
+      await aWhile();
+    };
+    const native = await kv.lock('shared', { ttlMs: 3_600_000 });
+    // Without a command, etcdctl prints its key once it has the lock, and holds the lock until it is interrupted.
+    const etcdctl = start('lock', 'shared', '--ttl=3600');
+    await untilBothContend();
+    expect(etcdctl.stdout()).toBe('');
+    await native.release();
+    await untilPrints(etcdctl, /^shared\/[0-9a-f]+\n/);
+
+    let isGranted = false;
+    const next = kv.lock('shared', { ttlMs: 3_600_000 }).finally(() => (isGranted = true));
+    await untilBothContend();
+    expect(isGranted).toBe(false);
+    etcdctl.child.kill('SIGINT');
+    await (await next).release();
   });
 
   test('lists the node as a member and as the leader', async () => {
