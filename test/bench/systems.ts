@@ -18,7 +18,10 @@ export interface Stats extends Pick<
 }
 
 /** One run. */
-export type Measured = Stats & CpuUsage;
+export interface Measured extends Stats, CpuUsage {
+  /** The longest time without a completed request. Only etcd's load generator reports it. */
+  readonly longestPauseMs?: number;
+}
 
 /** When a run ends: after this many requests, or after this long. */
 export interface Limits {
@@ -98,9 +101,19 @@ export async function startEtcd(): Promise<System> {
   return { name: 'etcd', version, open: (workload, keys) => openEtcdLoad(processes, workload, keys) };
 }
 
-/** The load generator is a separate process. Its CPU time is added to that of the members. */
-export function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, keys: number): Load {
-  const child = spawn(etcd, ['load', ...etcdFlags(workload, keys)], { stdio: ['pipe', 'pipe', 'inherit'] });
+/**
+ * The load generator is a separate process. Its CPU time is added to that of the members. `flags` override
+ * those of the workload.
+ */
+export function openEtcdLoad(
+  processes: readonly NodeProcess[],
+  workload: Workload,
+  keys: number,
+  flags: readonly string[] = [],
+): Load {
+  const child = spawn(etcd, ['load', ...etcdFlags(workload, keys), ...flags], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
   onCleanup(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return {
