@@ -109,11 +109,13 @@ describe('the packed file', () => {
   test('contains the build and the command, and no unnecessary files', () => {
     const files = filesOf(installed).map((path) => relative(installed, path));
     expect(files).toEqual(expect.arrayContaining(['bin/kvorum.js', 'README.md', 'LICENSE', 'package.json']));
+    const consoleFiles = ['index.html', 'console.js', 'console.css', 'icon.svg', 'licenses.txt'];
+    expect(files).toEqual(expect.arrayContaining(consoleFiles.map((name) => `dist/console/${name}`)));
     const deployment = filesOf(join(root, 'deploy')).map((path) => relative(root, path));
     expect(files).toEqual(expect.arrayContaining(deployment));
     const others = ['LICENSE', 'README.md', 'bin/kvorum.js', 'cluster.example.json', 'package.json'];
     const isBuiltOrExample = (path: string): boolean =>
-      /^dist\/.*(\.js|\.d\.ts)$|^(deploy|examples|docs\/images)\//.test(path);
+      /^dist\/.*(\.js|\.d\.ts)$|^(deploy|dist\/console|examples|docs\/images)\//.test(path);
     const rest = (paths: string[]): Set<string> => new Set(paths.filter((path) => !isBuiltOrExample(path)));
     expect(rest(files)).toEqual(rest([...others, ...pages]));
     const withMap = filesOf(installed).filter((path) =>
