@@ -18,6 +18,7 @@ const benchmarks = new Map([
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
   ['peers', 'throughput compared with etcd, NATS or Redis'],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
+  ['slow-log', 'the cost of the slow-request log'],
   ['soak-store', 'soak test that looks for stale reads from LevelDB'],
   ['tls', 'the cost of TLS'],
   ['turns', 'how long the largest transaction blocks the event loop'],

@@ -68,7 +68,7 @@ const ofOldNodes = {
   hasQuorum: undefined as never,
 };
 const roundTrip = { 'kvorum_raft_follower_round_trip_seconds{peer="n2"}': 0.4 };
-const quota = { kvorum_store_quota_bytes: 100, kvorum_store_quota_warning: 1 };
+const quotaWith = (dataBytes: number) => ({ quota: { dataBytes, quotaBytes: 100, warningBytes: 80 } });
 const hourly = { kvorum_backup_interval_seconds: 3_600 };
 const minuteAhead = { clock: { minMs: 59_950, maxMs: 60_050 } };
 
@@ -84,6 +84,8 @@ test.each<[string, Changes, RegExp[]]>([
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
   ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
   ['an idle cluster without a probe', { metrics: syncs(1e6, 1_000), rest: { probe: { writes: 0 } } }, []],
+  ['a store below its warning', { node: quotaWith(79) }, []],
+  ['one sync without a probe', { metrics: syncs(1e6 + 1, 1_000.2, 1), rest: { probe: { writes: 0 } } }, []],
   ['a log that was replaced', { metrics: syncs(5, 1, 5) }, [/^warning fsync n1 .* 200 ms/]],
   [
     'no space for a snapshot',
@@ -96,12 +98,8 @@ test.each<[string, Changes, RegExp[]]>([
     [/^critical disk-space n1 .*Free space/],
   ],
   ['a log at its quota', { node: { spaceShortage: 'full' } }, [/^critical disk-space n1 .*wal\.quotaBytes/]],
-  ['a store near its quota', { metrics: quota }, [/^warning quota n1/]],
-  [
-    'a store at its quota',
-    { metrics: { ...quota, kvorum_store_quota_exceeded: 1 }, node: { spaceShortage: 'quota' } },
-    [/^critical quota n1/],
-  ],
+  ['a store near its quota', { node: quotaWith(80) }, [/^warning quota n1/]],
+  ['a store at its quota', { node: { ...quotaWith(100), spaceShortage: 'quota' } }, [/^critical quota n1/]],
   ['a recent backup', { metrics: { ...hourly, kvorum_backup_age_seconds: 7_200 } }, []],
   [
     'failing backups',

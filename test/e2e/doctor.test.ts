@@ -51,7 +51,11 @@ test('a user without grants finds the slow disk, the full disk and the expiring 
   expect(findingsOf(found).filter((one) => /^(clocks|certificates|versions)/.test(one))).toEqual([
     'certificates n1',
   ]);
-  expect(found.checks.filter(({ status }) => status === 'skipped')).toEqual([]);
+  expect(
+    found.checks.filter(
+      ({ name, status }) => status === 'skipped' && (process.platform === 'linux' || name !== 'file-limits'),
+    ),
+  ).toEqual([]);
   expect((await client.getWithRevision('last')).revision).toBe(revision);
 });
 

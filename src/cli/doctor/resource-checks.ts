@@ -10,6 +10,8 @@ const meanSyncMsMax = 50;
 const meanSyncMsCritical = 500;
 /** A bound of the histogram. At most one sync in a hundred may exceed it. */
 const slowSyncMs = 100;
+/** Without a probe, fewer syncs during the measurement are not representative. */
+const unprobedSyncsMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
 
@@ -40,10 +42,11 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
       const advice = `${slowDiskAdvice} If the disk is idle, check the network to the leader.`;
       return { measured: 'stalled', problems: [critical(message, advice)] };
     }
-    const { count, slowCount, totalMs } = recent.count > 0 ? recent : syncsOf(metrics);
+    const isRecent = recent.count >= (probe.writes > 0 ? 1 : unprobedSyncsMin);
+    const { count, slowCount, totalMs } = isRecent ? recent : syncsOf(metrics);
     if (count === 0) return undefined;
     const meanMs = totalMs / count;
-    const measured = `${formatDuration(meanMs)}${recent.count > 0 ? '' : ' since its start'}`;
+    const measured = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
     const hasSlowTail = slowCount > Math.max(1, count / 100);
     if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
     const message = `the disk is slow: the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
@@ -97,26 +100,25 @@ export function checkFileLimits({ nodes }: Observation): CheckResult {
   });
 }
 
-function isAtQuota({ metrics }: NodeObservation): boolean {
-  return metrics?.value('kvorum_store_quota_exceeded') === 1;
+function isAtQuota({ quota }: NodeObservation): boolean {
+  return quota !== undefined && quota.dataBytes >= quota.quotaBytes;
 }
 
 export function checkQuota({ nodes }: Observation): CheckResult {
   return checkEach(nodes, (node) => {
-    const { metrics } = node;
-    if (metrics === undefined) return undefined;
-    const quotaBytes = metrics.value('kvorum_store_quota_bytes') ?? 0;
-    if (quotaBytes === 0) return { measured: 'off', problems: [] };
-    const measured = `${formatBytes(metrics.value('kvorum_store_data_bytes') ?? 0)} of ${formatBytes(quotaBytes)}`;
+    const { reachable, quota } = node;
+    if (quota === undefined) return reachable ? { measured: 'off', problems: [] } : undefined;
+    const measured = `${formatBytes(quota.dataBytes)} of ${formatBytes(quota.quotaBytes)}`;
     const advice = 'Delete keys, or raise store.quotaBytes on every node.';
-    const problems: Problem[] = [];
-    if (isAtQuota(node))
-      problems.push(
-        critical(`the store is at its quota (${measured}): the node rejects puts while it leads`, advice),
-      );
-    else if (metrics.value('kvorum_store_quota_warning') === 1)
-      problems.push(warning(`the store is near its quota (${measured})`, advice));
-    return { measured, problems };
+    if (isAtQuota(node)) {
+      const message = `the store is at its quota (${measured}): the node rejects puts while it leads`;
+      return { measured, problems: [critical(message, advice)] };
+    }
+    const isNear = quota.dataBytes >= quota.warningBytes;
+    return {
+      measured,
+      problems: isNear ? [warning(`the store is near its quota (${measured})`, advice)] : [],
+    };
   });
 }
 

@@ -1,0 +1,185 @@
+// The alert rules and the dashboard of deploy/monitoring, against promtool and a Prometheus that scrapes a cluster.
+
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { parse, stringify } from 'yaml';
+import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import { startAilingCluster, type AilingCluster } from '../e2e/ailing-cluster.js';
+import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
+import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
+import { until } from '../waiting.js';
+import { describeWithProgram } from './programs.js';
+
+interface Rule {
+  readonly alert: string;
+  readonly expr: string;
+  readonly annotations: { readonly runbook: string };
+}
+
+interface Dashboard {
+  readonly templating: { readonly list: readonly { readonly type: string; readonly query: string }[] };
+  readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[];
+}
+
+const pathOf = (name: string): string => join(root, 'deploy/monitoring', name);
+const read = (name: string): string => readFileSync(pathOf(name), 'utf8');
+const rules = (parse(read('alerts.yml')) as { groups: { rules: Rule[] }[] }).groups.flatMap(
+  (group) => group.rules,
+);
+const dashboard = JSON.parse(read('dashboard.json')) as Dashboard;
+
+afterAll(cleanUpAll);
+
+test('every alert has a runbook entry, and rule tests in which it fires and stays quiet', () => {
+  const names = rules.map(({ alert }) => alert);
+  expect([...readPage('operations/runbook.md').matchAll(/^## (.*)/gm)].map(([, name]) => name)).toEqual(
+    names,
+  );
+  expect(rules.map(({ annotations }) => annotations.runbook)).toEqual(
+    names.map((name) => `docs/operations/runbook.md#${name.toLowerCase()}`),
+  );
+  const { tests } = parse(read('alerts.test.yml')) as { tests: { name: string }[] };
+  expect(tests.map(({ name }) => name)).toEqual(
+    names.flatMap((name) => [`${name} fires`, `${name} stays quiet`]),
+  );
+});
+
+describeWithProgram('promtool', 'promtool', (promtool) => {
+  test('passes the rule tests', async () => {
+    const { code, stdout, stderr } = await startProgram(promtool, [
+      'test',
+      'rules',
+      pathOf('alerts.test.yml'),
+    ]).result;
+    expect(code, stdout + stderr).toBe(0);
+  });
+});
+
+describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (prometheus) => {
+  let cluster: AilingCluster;
+  let url: string;
+  let backupDirectory: string;
+
+  async function api<Data>(path: string, parameters: Record<string, string> = {}): Promise<Data> {
+    const response = await fetch(`${url}/api/v1/${path}?${new URLSearchParams(parameters).toString()}`);
+    const { data, error } = (await response.json()) as { data: Data; error?: string };
+    if (error !== undefined) throw new Error(error);
+    return data;
+  }
+
+  /** Fills in the dashboard's variables as Grafana does. */
+  const filled = (query: string): string =>
+    query.replaceAll('$job', 'kvorum').replaceAll('$namespace', '.*').replaceAll('$__rate_interval', '1m');
+
+  async function untilFiring(expected: readonly string[]): Promise<string[]> {
+    let firing: string[] = [];
+    const look = async (): Promise<boolean> => {
+      await cluster.client.delete('absent');
+      const { alerts } = await api<{ alerts: { labels: Record<string, string> }[] }>('alerts');
+      firing = alerts.map(({ labels: { alertname, instance = '', peer } }) => {
+        const index = cluster.endpoints.indexOf(instance);
+        return `${alertname} ${peer ?? (index === -1 ? 'cluster' : `n${index + 1}`)}`;
+      });
+      return expected.every((alert) => firing.includes(alert));
+    };
+    await until(look, expected.join(', '), () => firing);
+    return firing;
+  }
+
+  beforeAll(async () => {
+    backupDirectory = join(temporaryDirectory(), 'backups');
+    const backup = { directory: backupDirectory, intervalMs: 2_000, keep: 1 };
+    cluster = await startAilingCluster({ store: { quotaBytes: 100_000 }, backup });
+    const { directory, endpoints, tls } = cluster;
+    // The documented configuration, with this cluster's addresses and files. Alerts fire without their delay.
+    const [documented = ''] = blocksOf(readPage('operations/monitoring.md'), 'yaml');
+    const config = parse(documented) as { scrape_configs: object[] };
+    const job = {
+      ...config.scrape_configs[0],
+      tls_config: { ca_file: tls.ca, cert_file: tls.cert, key_file: tls.key },
+      static_configs: [{ targets: endpoints }],
+    };
+    const global = { scrape_interval: '1s', evaluation_interval: '1s' };
+    writeFileSync(join(directory, 'prometheus.yml'), stringify({ ...config, global, scrape_configs: [job] }));
+    writeFileSync(join(directory, 'alerts.yml'), read('alerts.yml').replace(/^ +for: .*\n/gm, ''));
+    const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    url = `http://${address}`;
+    const flags = [
+      '--config.file=prometheus.yml',
+      '--storage.tsdb.path=tsdb',
+      `--web.listen-address=${address}`,
+    ];
+    startProgram(prometheus, flags, { cwd: directory });
+  });
+
+  test('raises the alerts for a slow disk, a nearly full disk and an expiring certificate', async () => {
+    const firing = await untilFiring([
+      'KvorumSlowDisk n3',
+      'KvorumDiskSpaceLow n2',
+      'KvorumCertificateExpiring n1',
+    ]);
+    expect(firing.filter((alert) => /Certificate|Quota|BackupFailing|Diverged|NoSpace/.test(alert))).toEqual([
+      'KvorumCertificateExpiring n1',
+    ]);
+  });
+
+  test('has every metric that a rule uses', async () => {
+    const used = new Set(rules.flatMap(({ expr }) => expr.match(/\b(kvorum|process|nodejs)_\w+/g) ?? []));
+    let missing: string[] = [];
+    const look = async (): Promise<boolean> => {
+      const names = await api<string[]>('label/__name__/values');
+      missing = [...used].filter((name) => !names.includes(name));
+      return missing.length === 0;
+    };
+    expect(await until(look, 'all metrics', () => missing)).toBe(true);
+  });
+
+  test('returns data for every query of the dashboard', async () => {
+    const queries = dashboard.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => filled(expr)));
+    for (const { query } of dashboard.templating.list.filter(({ type }) => type === 'query'))
+      queries.push(filled(/^label_values\((.*), \w+\)$/.exec(query)?.[1] ?? query));
+    expect(queries.length).toBeGreaterThan(30);
+    // The HTTP API has no series before its first response.
+    await cluster.get(cluster.endpoints[0] ?? '', '/v1/openapi.json');
+    for (const query of queries) {
+      await until(async () => {
+        const { result } = await api<{ result: { value: [number, string] }[] }>('query', { query });
+        return result.some(({ value }) => Number.isFinite(Number(value[1])));
+      }, query);
+    }
+  });
+
+  test('raises the alerts for the quota and an unusable backup directory, and the doctor agrees', async () => {
+    // Repeated, because a node may create the directory again in between.
+    await until(() => {
+      rmSync(backupDirectory, { recursive: true, force: true });
+      writeFileSync(backupDirectory, '');
+      return true;
+    }, 'a file in place of the backup directory');
+    await cluster.client.put('large', new Uint8Array(85_000));
+    await untilFiring(['KvorumQuotaWarning cluster', 'KvorumBackupFailing n1', 'KvorumBackupTooOld n1']);
+    await cluster.client.put('larger', new Uint8Array(20_000));
+    expect(await untilFiring(['KvorumQuotaReached cluster'])).not.toContain('KvorumNoSpace n1');
+    const findings = await until(async () => {
+      const { stdout } = await runCommand(['doctor', '--json'], { environment: cluster.environment });
+      const ofNode = (JSON.parse(stdout) as Diagnosis).findings.filter(({ node }) => node === 'n1');
+      return ofNode.every(({ check }) => check !== 'members') && ofNode;
+    }, 'a diagnosis of n1');
+    const critical = findings.filter(({ check, severity }) => severity === 'critical' && check !== 'fsync');
+    expect(critical.map(({ check }) => check)).toEqual(['quota', 'backups']);
+  });
+
+  test('raises the alerts for a dead member', async () => {
+    await cluster.stop('n2');
+    const expected = [
+      'KvorumMemberDown n2',
+      'KvorumMemberUnavailable n2',
+      'KvorumNoFailureTolerance cluster',
+    ];
+    expect(await untilFiring(expected)).toEqual(expect.arrayContaining(expected));
+    const { groups } = await api<{ groups: { rules: { health: string }[] }[] }>('rules');
+    expect(groups.flatMap((group) => group.rules.map(({ health }) => health))).toEqual(rules.map(() => 'ok'));
+  });
+});
