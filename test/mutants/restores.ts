@@ -117,8 +117,8 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'cli/backups/ranking.ts',
-        find: 'return a.term - b.term || a.index - b.index ||',
-        replace: 'return a.commitIndex - b.commitIndex ||',
+        find: 'a.term - b.term || a.index - b.index ||',
+        replace: 'a.commitIndex - b.commitIndex ||',
       },
     ],
   },
