@@ -141,7 +141,8 @@ test.for(['another process has taken over', 'a restore has undone the migration 
       const slow: Migration = { id: 'b', up: (context) => gate.wait().then(() => step('b').up(context)) };
       const migrating = migrate(cluster.client(), 'm/', [step('a'), slow], { ttlMs: 600_000 });
       await cluster.waitFor(() => gate.isAwaited);
-      if (reason.startsWith('a restore')) await cluster.restore(backup);
+      // The client must reconnect after a restore, or its commit fails for that reason alone.
+      if (reason.startsWith('a restore')) await cluster.restore(backup).then(() => cluster.advance(3_000));
       else await kv.delete({ prefix: 'm/lock/' }).then(() => migrate(kv, 'm/', [step('a'), step('b')]));
       gate.open();
       await migrating;

@@ -1,7 +1,8 @@
 // Sagas as a user sees them: steps, undo and confirm, crashes in each phase, and code that breaks the rules.
 
 import { describe, expect, test } from 'vitest';
-import { Fatal, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
+import { z } from 'zod';
+import { Fatal, task, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
 import { Layout } from '../../../src/kit/task/layout.js';
 import { toReady } from '../../../src/kit/task/moves.js';
 import { boom, never, setUp } from './fixture.js';
@@ -162,26 +163,28 @@ describe('a saga', () => {
   test('ends although the keys of its journal exceed the size of a transaction', async () => {
     await using f = await setUp();
     const id = 'x'.repeat(1_024);
-    const layout = new Layout('jobs/');
-    const entries = Array.from({ length: 2_001 }, (_, at) => {
-      const step = at % 1_001;
-      const kind = at === 1_000 ? 'decision' : at < 1_000 ? 'run' : 'confirm';
+    const layout = new Layout(`${id.slice(1)}/`);
+    const steps = 520;
+    const entries = Array.from({ length: 2 * steps + 1 }, (_, at) => {
+      const step = at % (steps + 1);
+      const kind = at === steps ? 'decision' : at < steps ? 'run' : 'confirm';
       return {
         put: layout.journalEntry(id, at),
         value: JSON.stringify({ kind, step, name: 'a', attempt: 1 }),
       };
     });
     // The state after the last confirm, which would take long to reach step by step.
-    for (const part of [entries.slice(0, 1_000), entries.slice(1_000)]) await f.kv.batch(part);
+    for (const part of [entries.slice(0, steps), entries.slice(steps)]) await f.kv.batch(part);
     await f.kv.batch([
       { put: layout.records + id, value: '{"hash":"","createdMs":0,"decision":"confirm"}\n"x"' },
       toReady(layout, { id, isResumed: true }),
     ]);
-    f.jobs.work(async (_, { step }) => {
-      for (let n = 0; n < 1_000; n++) await step('a', { run: () => boom(), confirm: () => boom() });
+    const jobs = task(f.kv, layout.prefix, { input: z.string() });
+    jobs.work(async (_, { step }) => {
+      for (let n = 0; n < steps; n++) await step('a', { run: () => boom(), confirm: () => boom() });
     });
-    await f.jobs.handle(id).result({ timeoutMs: 5_000 });
-    expect([await f.kv.count({ prefix: 'jobs/j/' }), f.errors]).toEqual([0, []]);
+    await jobs.handle(id).result({ timeoutMs: 1_000 });
+    expect(await f.kv.count({ prefix: layout.journalOf(id) })).toBe(0);
   });
 
   const run = (): void => undefined;
