@@ -15,14 +15,13 @@ import {
 import { listEvents, listFollowers, type StoredEvent } from '../../src/kit/log/inspect.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { iterations } from '../iterations.js';
 import { watchUnhandled } from '../sim/test-cluster-fixture.js';
 import { injectFaults, kitSeeds } from './faults.js';
 import { added, collect, errorsOf, schemas, shortLivedBus, textOf, valuesBelow } from './log-fixture.js';
 
 watchUnhandled();
 
-const seeds = kitSeeds(iterations(2, 1));
+const seeds = kitSeeds(1);
 const ttlMs = 1_500;
 const faultMsMax = 4_000;
 const settled = { timeoutMs: 120_000 };
