@@ -12,6 +12,7 @@ import {
   type TestCluster,
 } from '../../e2e/processes.js';
 import { AbortWait, aWhile, testTimeoutMs, until } from '../../waiting.js';
+import { describeChartOnServer } from '../deploy/chart-on-server.js';
 import { KubeApiserver } from '../kube-apiserver.js';
 import { describeWithProgram } from '../programs.js';
 
@@ -175,4 +176,6 @@ describeWithProgram('kube-apiserver', 'kube-apiserver', (program) => {
       console.info(`${collections[index]}: ${events.length} events, ${retries} retried requests`);
     }
   });
+
+  describeChartOnServer(() => kube);
 });
