@@ -1,5 +1,5 @@
 // npm run bench:run -- etcd-api: compares kvorum's etcd API with etcd, both through etcd's Go client on three nodes.
-// Needs Go, the client and etcd (test/bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 85 s.
+// Needs Go, the client and etcd (test/bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 2 minutes.
 //
 //   npm run bench:run -- etcd-api [rates] [list] [failover] [--seconds 1] [--turns 3] [--keys 100000] [--no-etcd]
 //
@@ -162,8 +162,9 @@ function rowOf<Result>(
 async function compareRates(systems: readonly System[]): Promise<string[][]> {
   const rows: string[][] = [];
   for (const system of systems) await fill(system, rateKeys);
-  for (const operation of ['put', 'get']) {
-    for (const clients of [64, 1_000]) {
+  // The higher rate of 1,000 clients warms the nodes up sooner, so it comes first.
+  for (const clients of [1_000, 64]) {
+    for (const operation of ['put', 'get']) {
       const loads = systems.map((system) => open(system, clients, rateKeys, `-op=${operation}`));
       for (const load of loads) await runWithoutFailures(load, warmUp);
       const results = await inTurns(loads, (load) =>

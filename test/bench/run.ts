@@ -10,6 +10,7 @@ const benchmarks = new Map([
   ['budget', 'CPU time of a put and a get, by process and thread'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
+  ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
