@@ -1,4 +1,5 @@
-// What the parts of the gateway share: the node, the environment, and the identity of a principal.
+// The dependencies that all parts of the gateway share: the node, its clock and timers, and the identity of a
+// principal (an authenticated caller).
 
 import { KvorumError } from '../base/errors.js';
 import { canonicalPrincipal } from '../server/api/caller.js';

@@ -1,5 +1,5 @@
-// Implements `Backend` on one node: commands go through the principal's engine, and queries and watches
-// straight to the node.
+// Implements `Backend` on one node. Writes go through the caller's client engine, which retries them exactly
+// once. Reads and watches go directly to the node.
 
 import { KvorumError } from '../base/errors.js';
 import { submitAbortable } from '../client/abort-signals.js';

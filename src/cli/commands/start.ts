@@ -120,7 +120,7 @@ function joinTokenFileOption(): Option {
 
 /** It has no environment variable, which would be left set and create a token at every start. */
 function recoverAccessOption(): Option {
-  const text = 'after a lock-out: write a root token for one hour to recovery.token in the data directory';
+  const text = 'if no root user can log in: write a root token, valid for one hour, to recovery.token in the data directory';
   return new Option('--recover-access', text);
 }
 

@@ -471,7 +471,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();
-      this.closeLink('another connection to this node is in use');
+      this.closeLink('closed as a duplicate: this client is already connected to the same node at another address');
       this.state = 'parked';
       return;
     }

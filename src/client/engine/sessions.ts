@@ -1,6 +1,6 @@
 // The sessions of one client, which make a retried write apply exactly once (Raft dissertation §6.3). Assigns
-// writes to sessions, and replaces or drops sessions. A write must never get a second stamp while a copy with
-// the first may take effect.
+// writes to sessions, and replaces or drops sessions. A write's stamp is its session and sequence number. A
+// write must never get a second stamp while an earlier transmission (a copy) with the first may take effect.
 //
 // A sequence is settled when its outcome is known or its caller has given up. The latter is safe because the
 // client never resends that stamp. A copy still in flight is either applied before the first command that
@@ -67,7 +67,7 @@ export class Sessions {
     return true;
   }
 
-  /** Records the session slot, if the response has one. Called just before the request completes. */
+  /** Records the session's short id (its slot), if the response has one. Called before the request completes. */
   onResponse({ session }: PendingRequest, response: EngineResult): void {
     if (session === undefined || (response.kind !== 'written' && response.kind !== 'transacted')) return;
     if (response.sessionSlot !== undefined) session.learn(response.sessionSlot);

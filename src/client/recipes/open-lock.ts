@@ -24,7 +24,7 @@ export class OpenLock implements Lock {
   readonly #waitQueue: WaitQueue;
   /** The lease that was granted for this lock alone, or `undefined` if the caller supplied the lease. */
   readonly #own: OpenLease | undefined;
-  /** Lets the next task with this lease proceed. */
+  /** Releases the local mutex, so that this client's next call for the same lock and lease can start. */
   readonly #left: () => void;
   /** Called when the lock is no longer held. */
   readonly #ended: () => void;

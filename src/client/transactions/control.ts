@@ -1,5 +1,5 @@
-// Internal control over the scope of `transact`, for `kvorum/kit`: savepoints, and a commit that the caller
-// sends itself.
+// Internal API through which `kvorum/kit` controls a `transact` call: it can set savepoints, and can send the
+// commit itself.
 
 import * as check from '../arguments.js';
 import type { Transaction, TransactionResult, TransactionScope } from './types.js';

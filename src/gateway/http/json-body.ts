@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
 import { invalid } from './problem.js';
 
-/** Enough for the largest transaction. They bound the time for which one body blocks the event loop. */
+/** These limits bound how long one body blocks the event loop. The largest transaction fits within them. */
 const limits = { valuesMax: 100_000, propertiesMax: 1_000 };
 
 /** A number that a double would change, such as `1.10` or an integer above 2^53. */

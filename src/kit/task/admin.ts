@@ -14,10 +14,16 @@ import type { TaskList, TaskState, TaskStatus } from './types.js';
 
 export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock'>;
 
-/** The number of tasks under each kind of key. Stuck sagas count as delayed, ready or running. */
+/**
+ * The number of tasks in each state. A saga whose undo or confirm step keeps failing ("stuck") has no count of
+ * its own: it counts as delayed, ready or running.
+ */
 export type TaskCounts = Readonly<Record<Place['state'] | 'ended' | 'workers', number>>;
 
-/** A move, and whether it completes the call. A boolean is the result of a call that needs no move. */
+/**
+ * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`Move`).
+ * `isLast` is set if that transaction completes the operation.
+ */
 type Plan = boolean | (Move & { readonly isLast: boolean });
 
 /** How many records `list` reads at once. */
@@ -124,8 +130,8 @@ export class TaskAdmin {
     const layout = this.#layout;
     const nowMs = Math.floor(this.#kv.clock.wallMs());
     if (state === 'ready' && ticket.holdsKey === true) {
-      // The next waiter would enter the lane that this task leaves, and one transaction cannot both delete and
-      // stamp keys under one prefix. The task therefore leaves the lane first.
+      // The next task with this ordering key would join the ready queue that this task leaves. One transaction
+      // cannot both delete a key and add a sequential key under one prefix, so this task is delayed first.
       const success = [{ delete: key }, ...toDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
       return { compare: [], success, isLast: false };
     }

@@ -11,7 +11,7 @@ const waitMsMax = 60_000;
 /** How often a sweep starts from the beginning, to find what a process with a slow clock has written. */
 const restartIntervalMs = 3_600_000;
 
-/** The key in x/ of a record that has ended more than `keepMs` ago, and otherwise `undefined`. */
+/** Returns the task's key in the index of ended tasks if its retention has passed, or else `undefined`. */
 export function expiredKeyOf(
   layout: Layout,
   id: string,
@@ -52,7 +52,7 @@ export class Sweeper {
       key,
       ...parseTimedKey(ended, key),
     }));
-    // Each key is compared and deleted, and so is its record's, all within the size limit of a transaction.
+    // The transaction names each key several times, so their total size must stay well below its limit.
     let bytes = 0;
     const expired = entries.filter(
       ({ key, timeMs }) => timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000,

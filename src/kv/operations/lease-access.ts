@@ -1,5 +1,6 @@
-// Who may attach keys to a lease or revoke it while access control is on. A lease without an owner then belongs
-// to `anonymous`. A shared lease needs write access to all its keys, because ending it deletes them.
+// Decides who may attach keys to a lease or revoke it while access control is on. A lease without an owner
+// belongs to the user `anonymous`. A shared lease may be used by any user with write access to all its keys,
+// because revoking it deletes them.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Intervals } from '../access/intervals.js';

@@ -21,7 +21,7 @@ export interface KeyRight extends KeySpan {
   readonly isKey?: boolean;
 }
 
-/** `anyone` includes callers that are no user. `user` is any user that exists. */
+/** `anyone` includes callers without credentials or without a matching user. `user` is any existing user. */
 export type Privilege = 'anyone' | 'user' | Verb | 'root';
 
 export interface Rights {
@@ -57,7 +57,7 @@ export function rightsOf(request: AccessRequest): Rights {
       return { operation, privilege: 'user', keys: [onSpan('read', request)] };
     case 'readTransaction':
       return { operation, privilege: 'user', keys: addStep([], decodeTransaction(request.transaction)) };
-    // These name no keys, except those of a lease that the caller may use.
+    // These need no grant on keys. Access to a lease and its keys is checked when the request is served.
     case 'status':
     case 'members':
     case 'revisionAt':
@@ -134,7 +134,7 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
       if (step.condition !== undefined) keys.push(onKey('read', step.key));
       break;
     case 'mutate':
-      // The result holds the new value, so appending nothing would read any key.
+      // The result holds the new value. Without a read check, an empty append would reveal the value.
       keys.push(onKey('write', step.key), onKey('read', step.key));
       break;
     case 'putStamped':

@@ -1,5 +1,6 @@
-// A node's access control as other protocols use it. It outlives replicas, and responds with `UNAVAILABLE`
-// while there is none. A login is an ordinary request (`login`), because it needs the leader.
+// The access control API that the HTTP and etcd adapters call. It stays valid when the node replaces its
+// replica, and responds with `UNAVAILABLE` while there is none. A login is an ordinary request (`login`),
+// because it needs the leader.
 
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

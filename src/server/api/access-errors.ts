@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import { accessLimits, unpackRejection, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation } from '../../kv/commands.js';
 
-/** `count` is that of the command's result. */
+/** `count` comes from the command's result. It encodes the reason and the position of the rejected change. */
 export function accessChangeError({ changes }: ChangeAccessOperation, count: number): KvorumError {
   const { rejection, position } = unpackRejection(count);
   const change = changes[position];

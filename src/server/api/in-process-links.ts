@@ -8,7 +8,7 @@ import type { ClientLinks, Clients } from './websocket.js';
 
 /** The client's end of a link. It is called outside the node, in a later tick. */
 export interface InProcessClient {
-  /** The address of the remote client that the link stands for, if it has only one. */
+  /** The remote address, if the link carries the requests of a single remote client. */
   readonly address?: string | undefined;
   onMessage(message: Uint8Array): void;
   /** Not called for a link that the client closed. */

@@ -261,7 +261,7 @@ function replace(
   if (votes) {
     throw new KvorumError(
       'INVALID_ARGUMENT',
-      `node ${by} is already a voter: choose a non-voting member, or remove node ${nodeId} (kvorum member remove)`,
+      `node ${by} is already a voter: the replacement must be a non-voting member; to shrink the cluster instead, remove node ${nodeId} (kvorum member remove)`,
     );
   }
   const members = now.members.map((member) =>

@@ -182,7 +182,8 @@ export class HealthMonitor {
       const from = peers.remoteHostOf(peer);
       const dialed = view.addressOf(peer);
       const known = this.unreachable.get(peer);
-      // An unreachable peer is made to repeat its handshake, so tolerate a short gap in its inbound link.
+      // This node closes the inbound link of a peer that it cannot dial, and the peer reconnects. Such a short
+      // gap does not mean that the peer is gone.
       const isGone = from === undefined && nowMs - (known?.lastSeenMs ?? -Infinity) > handshakeTimeoutMs;
       if (isGone || dialed === undefined || peers.isUp(peer)) {
         this.unreachable.delete(peer);

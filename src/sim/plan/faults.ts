@@ -266,15 +266,15 @@ export type Fault =
 /** The fault of one kind. */
 export type FaultOf<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>;
 
-/** The permanent fault of a node outside the core during the healed phase. */
+/** The permanent fault of a node outside the healed majority during the healed phase. */
 export type PermanentFault =
   /** Never starts again. */
   | 'dead'
   /** No message reaches it or leaves it. */
   | 'cut'
-  /** It can send to the core but receives nothing. */
+  /** It can send to the healed majority but receives nothing. */
   | 'deaf'
-  /** It receives from the core but cannot send. */
+  /** It receives from the healed majority but cannot send. */
   | 'mute'
   /** Its routes are cut and restored repeatedly. */
   | 'flapping'

@@ -1,6 +1,6 @@
-// Validates a plan's cross-references: indexes and names must exist, times must be in order, and corruption
-// must be survivable. Field types must already have been checked. No fault kind is named here, so a new kind
-// needs no change.
+// Checks that a simulation plan (the machines, clients and faults of one run) read from a file is consistent:
+// indexes and names must exist, times must be in order, and corruption must be survivable. Field types must
+// already have been checked. No fault kind is named here, so a new kind needs no change.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
 import { endOf, ruleOf } from './fault-rules.js';
@@ -72,14 +72,14 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
   for (const [i, { op, key: ofStep }] of steps.entries()) {
     const again = steps.findIndex((step) => step.key === ofStep);
     const isSet = op === 'add' || op === 'set';
-    // Each member of a set is a key of its own.
+    // Steps on a set may repeat its name, because each member is stored under a separate key.
     if (again < i && !isSet) reject(`${where}.steps[${i}].key`, 'repeats the key of an earlier step');
     if (isSet && readsFirst === true)
       reject(`${where}.readsFirst`, 'is true, which is not allowed when a step operates on a set');
   }
 }
 
-/** Checks that each machine is listed once, and that the core is a majority. */
+/** Checks that each machine is listed once, and that the nodes healed at the end are a majority. */
 function checkCore({ nodes, others }: CorePlan, machines: number): void {
   const positions = [...nodes, ...others.map(({ node }) => node)].sort((a, b) => a - b);
   if (positions.length !== machines || positions.some((position, i) => position !== i)) {

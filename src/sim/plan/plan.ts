@@ -152,7 +152,7 @@ export interface Plan {
   readonly seed: number;
   /** The length of the safety phase, during which faults are injected. */
   readonly safetyMs: number;
-  /** The maximum length of the healed phase that follows, in which the core must converge. */
+  /** The maximum length of the healed phase that follows, in which a majority must converge. */
   readonly healMs: number;
   readonly peerMode: LinkMode;
   readonly conditions: Readonly<Conditions>;

@@ -65,7 +65,7 @@ const machineFields = ['node', 'replaces', 'by'] as const;
 
 /**
  * Removes the machine (or spare) at this index, and its faults. Returns `undefined` if that leaves no
- * machine, a core without a majority, or more corruption than the cluster can survive.
+ * machine, too few healed nodes, or more corruption than the cluster can survive.
  */
 export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const { core: planned, ...rest } = plan;

@@ -41,7 +41,7 @@ export interface PausableClient {
 /** The polling interval while a rollback waits for a safe moment. */
 const rollbackPollMs = 20;
 
-/** A flapping node outside the core comes and goes about once per election timeout. */
+/** A flapping node that is not healed comes and goes about once per election timeout. */
 const flapPeriodMs = 900;
 const flapShutMs = 500;
 

@@ -377,7 +377,7 @@ const accessPage = frame(21, 'accessPage', {
   users: listOf(userRow, wireLimits.pageRecordsMax),
   roles: listOf(roleRow, wireLimits.pageRecordsMax),
   tokens: listOf(tokenRow, wireLimits.pageRecordsMax),
-  /** The responding node's recent callers that are no user. They take one page. */
+  /** The responding node's recent callers that match no user. They always fit in one page. */
   callers: listOf(callerRow, listedCallersMax),
   more: boolean,
 });

@@ -17,8 +17,8 @@ const snapshotOffer = extended(
   frame(30, 'snapshotOffer', {
     sendingId,
     /**
-     * Describes the sender's current view. It may end up sending a later one, which the `end` chunk
-     * identifies.
+     * The applied index of the sender's store when the transfer starts. The sender may switch to a later
+     * state of its store, which the `end` chunk identifies.
      */
     appliedIndex: count,
     appliedTerm: count,

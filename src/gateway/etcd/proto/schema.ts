@@ -67,7 +67,7 @@ export interface Field {
   readonly type: FieldType;
   readonly isRepeated: boolean;
   readonly isOneof: boolean;
-  /** The value that is not encoded. `undefined` if presence counts. */
+  /** The default value, which is omitted on the wire. `undefined` for a field with explicit presence. */
   readonly zero: unknown;
 }
 

@@ -139,7 +139,8 @@ export class RaftCheckers {
   }
 
   /**
-   * Checks an outgoing message. The sender has been observed after the event, unless it crashed during it.
+   * Checks an outgoing message against the sender's last observed state. `isCutShort` means that the sender
+   * crashed during the event that produced the message, so that state is from before the event.
    */
   sent(message: Message, isCutShort = false): void {
     const node = this.watched.get(message.from)?.last;
@@ -147,7 +148,7 @@ export class RaftCheckers {
     if (!isCutShort) this.durableVotes.sent(message);
   }
 
-  /** Records that the node, which runs no replica, is about to repair its corrupt disk. */
+  /** Records that a node is about to repair its corrupt disk. It does not run Raft at that time. */
   repairBegins(nodeId: NodeId): void {
     this.repairsBegun.set(nodeId, (this.repairsBegun.get(nodeId) ?? 0) + 1);
   }
