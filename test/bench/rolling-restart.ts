@@ -57,12 +57,13 @@ class Load {
   acknowledged = 0;
   private interval = newInterval();
   private lastResponseMs = performance.now();
-  private readonly timer: NodeJS.Timeout;
+  private isRunning = true;
 
-  constructor(client: KvorumClient) {
+  /** Sends puts until `stop` is called. */
+  async run(client: KvorumClient): Promise<void> {
     const startedMs = performance.now();
     let tickMs = startedMs;
-    this.timer = setInterval(() => {
+    for (; this.isRunning; await aWhile(2)) {
       this.interval.stallMs = Math.max(this.interval.stallMs, performance.now() - tickMs);
       tickMs = performance.now();
       const due = Math.floor(((performance.now() - startedMs) * rate) / 1_000);
@@ -73,7 +74,7 @@ class Load {
           (error: unknown) => this.failures.push(error),
         );
       }
-    }, 2);
+    }
   }
 
   /** Returns the stats since the last call. */
@@ -85,7 +86,7 @@ class Load {
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.timer);
+    this.isRunning = false;
     await until(() => this.acknowledged + this.failures.length === this.sent, 'the last responses');
   }
 
@@ -162,7 +163,8 @@ async function main(): Promise<void> {
   const writer = await connect({ endpoints });
   onCleanup(() => writer.close());
   const first = await writer.put('bench/marker', '');
-  const load = new Load(writer);
+  const load = new Load();
+  void load.run(writer);
   await aWhile(warmUpMs / 2);
   load.take();
   await aWhile(warmUpMs / 2);

@@ -100,16 +100,18 @@ export function addStartCommand(program: Command): void {
     .addOption(memoryBudgetOption())
     .addOption(auditOption())
     .addOption(auditFileOption())
-    .addOption(
-      new Option('--log-level <level>', 'minimum level of the messages logged to stderr')
-        .env('KVORUM_LOG_LEVEL')
-        .choices(logLevels)
-        .default('info'),
-    )
+    .addOption(logLevelOption())
     .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
     .addOption(new Option('--dev-origin <origin>').hideHelp())
     .action(runStart);
   addBackupFlags(command);
+}
+
+function logLevelOption(): Option {
+  return new Option('--log-level <level>', 'minimum level of the messages logged to stderr')
+    .env('KVORUM_LOG_LEVEL')
+    .choices(logLevels)
+    .default('info');
 }
 
 function joinTokenFileOption(): Option {
