@@ -54,8 +54,8 @@ export class Sessions {
   }
 
   /**
-   * Removes a write's stamp if its session may have expired, so that it gets a new one. No copy of the write
-   * may still be able to take effect.
+   * Removes a write's stamp if its session may have expired, so that it gets a new one. The caller must
+   * ensure that no earlier transmission of the write can still take effect.
    */
   unstampIfStale(request: PendingRequest, nowMs: number): boolean {
     const { session } = request;
