@@ -99,6 +99,11 @@ function Settings(): VNode {
   const { isEnabled = false, user } = self.value ?? {};
   return (
     <div class="settings">
+      {apiBase.value !== ownBase && (
+        <small class="muted" role="status">
+          {config.value.nodeId} served this page, and is down or cut off. Requests go to another node.
+        </small>
+      )}
       <HealthBadge />
       <label class="switch">
         <input
@@ -118,7 +123,7 @@ function Settings(): VNode {
       ) : (
         isEnabled && (
           <button class="quiet" onClick={() => (isSignInOpen.value = true)}>
-            {user}: sign in
+            {user === 'anonymous' ? 'Sign in' : `Switch user (${user})`}
           </button>
         )
       )}
@@ -133,7 +138,7 @@ function Banners(): VNode {
     <>
       {rejection.value !== undefined ? (
         <Notice tone="warn">
-          {rejection.value} <button onClick={() => (isSignInOpen.value = true)}>Sign in again</button>
+          {rejection.value} <button onClick={() => (isSignInOpen.value = true)}>Sign in…</button>
         </Notice>
       ) : (
         error && (
@@ -143,11 +148,6 @@ function Banners(): VNode {
               : `Cannot read the cluster's status: ${error.message}.`}
           </Notice>
         )
-      )}
-      {apiBase.value !== ownBase && (
-        <Notice tone="accent">
-          {config.value.nodeId}, which served this page, is down or cut off. Requests go to another node.
-        </Notice>
       )}
       {!isEnabled && (
         <p class="banner">

@@ -3,6 +3,7 @@
 import { accessFileMutants } from './access-file.js';
 import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
+import { consoleMutants } from './console.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
@@ -77,6 +78,7 @@ export const mutants: readonly Mutant[] = [
   ...accessMutants,
   ...accessOperationMutants,
   ...accessFileMutants,
+  ...consoleMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];

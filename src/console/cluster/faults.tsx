@@ -12,7 +12,7 @@ import { Card, Result } from '../ui/parts.js';
 
 const windowMsMin = 10_000;
 const windowMsMax = 120_000;
-const eventsMax = 6;
+const eventsMax = 50;
 
 function inject(fault: string, node: string): void {
   const base = config.value.devOrigin ?? '';
@@ -67,7 +67,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
         {(state) => (
           <div class="timeline">
             <Lanes state={state} hasButtons={!hasNodeCards} />
-            <ol aria-label="Events">
+            <ol aria-label="Events" tabIndex={0}>
               {eventsOf(state).map(({ atMs, text }) => (
                 <li>
                   <time>{`${new Date(atMs).toLocaleTimeString('sv-SE')}.${Math.floor((atMs % 1_000) / 100)}`}</time>
@@ -99,7 +99,7 @@ function Lanes({ state, hasButtons }: { readonly state: DevState; readonly hasBu
           style={style}
           title={`${role}, term ${term}`}
         >
-          {role === 'leader' && right - left > 8 && `term ${term}`}
+          {role === 'leader' && right - left > 7 && `term ${term}`}
         </div>
       );
     });

@@ -40,9 +40,11 @@ function warningsOf(cluster: Status): (readonly [Tone, string])[] {
   return [...warnings].map(([text, tone]) => [tone, text]);
 }
 
-/** Members compare their hashes continuously, and report a difference. */
+/** Members compare their hashes continuously and report a difference. Those at the same index are compared here too. */
 function hashAgreement({ nodes }: Status): string {
-  if (nodes.some(({ difference }) => difference)) return 'Differ';
+  const differs = (a: NodeReport): boolean =>
+    nodes.some((b) => a.stateHashIndex === b.stateHashIndex && a.stateHash !== b.stateHash);
+  if (nodes.some((node) => node.difference || differs(node))) return 'Differ';
   return nodes.filter(({ reachable }) => reachable).length > 1 ? 'Agree' : '–';
 }
 

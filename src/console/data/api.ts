@@ -87,5 +87,6 @@ export function getJson<T>(path: string, query: Query = {}, signal?: AbortSignal
 
 export function curlCommand(call: ApiCall): string {
   const origin = config.value.nodeOrigin ?? apiBase.value;
-  return curlOf(call, { origin, hasToken: token.value !== '', hasCertificate: origin.startsWith('https:') });
+  const hasToken = token.value !== '' || config.value.lendsToken === true;
+  return curlOf(call, { origin, hasToken, hasCertificate: origin.startsWith('https:') });
 }

@@ -10,6 +10,7 @@ export interface PageConfig {
   readonly devOrigin?: string;
   readonly nodeOrigin?: string;
   readonly needsSession?: boolean;
+  readonly lendsToken?: boolean;
 }
 
 export interface Self {

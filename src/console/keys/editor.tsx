@@ -2,7 +2,7 @@
 // written meanwhile, both versions are shown.
 
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { putCall, type Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
 import { editableText, parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
@@ -24,13 +24,15 @@ const notHex = 'The text is not hex: write each byte as two digits from 0 to f.'
 
 export function Editor({ id, draft, current = draft.base }: EditorProps): VNode {
   const [problem, setProblem] = useState<string | undefined>(undefined);
+  const form = useRef<HTMLDivElement>(null);
+  useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   const hasConflict = current?.modRevision !== draft.base?.modRevision;
   const review = (): void => setProblem(proposeSave(id, draft, current));
   const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) review();
   };
   return (
-    <div class="editor" onKeyDown={onKeyDown}>
+    <div class="editor" ref={form} onKeyDown={onKeyDown}>
       {id === newKeyId && (
         <label>
           New key
@@ -80,8 +82,8 @@ function Conflict({ draft, current }: { readonly draft: Draft; readonly current:
   if (current.value === valueOf(draft)) return <Notice tone="good">The key already has your value.</Notice>;
   return (
     <Notice tone="warn">
-      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Your version
-      is first, and the stored one second.
+      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Compare the
+      two versions before you overwrite it.
     </Notice>
   );
 }

@@ -61,8 +61,8 @@ function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolea
   const level = useLoad((stop) => readLevel({ prefix, ...span, after, limit: pageSize }, stop), [after], {
     dependsOn: (key) => key.startsWith(prefix),
   });
-  // A prefix that ends inside a name still shows the whole name.
-  const nameAt = prefix.lastIndexOf('/') + 1;
+  // The matches of a prefix that ends inside a name are shown as whole keys.
+  const nameAt = prefix.endsWith('/') ? prefix.length : 0;
   return (
     <Result of={level}>
       {({ children, more }) => (
@@ -123,7 +123,7 @@ function Row({ child, name }: { readonly child: TreeChild; readonly name: string
       <span class="name">{name}</span>{' '}
       {!isDirectory && (
         <span key={modRevision} class={modRevision === firstRevision.current ? 'preview' : 'preview changed'}>
-          {visible(atob(previewBase64).replace(/\s*\n\s*/g, ' '))}
+          {visible(atob(previewBase64).replace(/\r?\n[ \t]*/g, ' '))}
         </span>
       )}
     </button>

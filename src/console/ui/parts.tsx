@@ -102,9 +102,11 @@ export function Result<T>(props: {
   readonly children: (data: T) => ComponentChildren;
 }): VNode {
   const { data, error } = props.of;
+  // A banner above the screen reports a lost connection and rejected credentials.
+  const isReported = data !== undefined && (error?.status === 0 || error?.status === 401);
   return (
     <>
-      {error && (
+      {error && !isReported && (
         <Notice tone="bad">
           Cannot load this: {visibleLines(error.message)}.{error.isTransient && ' Retrying…'}
         </Notice>

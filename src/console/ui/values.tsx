@@ -36,7 +36,7 @@ export function ValueView({
     <div class="value">
       <div class="row">
         <Tabs label="Format" options={formats} value={format} onChange={choose} />
-        <span class="muted">{value === '' ? 'empty value' : formatBytes(value.length)}</span>
+        <span class="muted">{label === 'Value' ? formatBytes(value.length) : label}</span>
         {part.length < source.length && (
           <button class="quiet" onClick={() => setWhole(true)}>
             Show all

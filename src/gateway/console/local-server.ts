@@ -140,6 +140,7 @@ class LocalRoutes {
       devOrigin: this.options.controls && this.origin,
       nodeOrigin: this.upstream.origin,
       needsSession: this.sessions !== undefined,
+      lendsToken: this.options.token !== undefined,
     });
   }
 }

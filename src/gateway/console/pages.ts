@@ -21,6 +21,8 @@ export interface PageConfig {
   readonly nodeOrigin?: string;
   /** Requests need the session that the secret in the printed URL gives. */
   readonly needsSession?: boolean;
+  /** The local server adds a token to requests, so curl commands need one. */
+  readonly lendsToken?: boolean;
 }
 
 interface PageFile {

@@ -1,0 +1,82 @@
+// The console's pure functions: what it shows for any bytes can be typed back, and diffs are correct and bounded.
+
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import * as bytes from '../../src/console/text/bytes.js';
+import { diffLines } from '../../src/console/text/diff.js';
+import { indentJson } from '../../src/console/text/format.js';
+import { readablePart, spanOfPrefix } from '../../src/console/text/spans.js';
+
+const pieces = [
+  '\\',
+  'x',
+  '41',
+  '%',
+  '+',
+  ' ',
+  '\r',
+  '\n',
+  '\0',
+  '\xff',
+  '\xc3\xa9',
+  '\xe2\x80\xae',
+  '\xef\xbb\xbf',
+];
+const anyBytes = fc.array(fc.constantFrom(...pieces)).map((parts) => parts.join(''));
+
+test('keys, hex, URLs and JSON fields carry any bytes', () => {
+  fc.assert(
+    fc.property(anyBytes, (given) => {
+      expect(bytes.showKey(given)).not.toMatch(/[\0-\x1f\u202e\ufeff]/);
+      expect(bytes.parseKey(bytes.showKey(given))).toBe(given);
+      expect(bytes.parseHex(bytes.toHex(given))).toBe(given);
+      expect(bytes.percentDecode(bytes.percentEncode(given))).toBe(given);
+      expect(bytes.fieldOf(bytes.toField('key', given), 'key')).toBe(given);
+    }),
+  );
+});
+
+test('a value that a text field would change is not edited as text', () => {
+  expect(['a\r\n', '\0', '\xff', '\xef\xbb\xbfa'].map(bytes.editableText)).toEqual(Array(4).fill(undefined));
+  expect(bytes.editableText('\xc3\xa9\t\n')).toBe('é\t\n');
+  expect(['0', '0 0', 'zz', '0x00'].map(bytes.parseHex)).toEqual(Array(4).fill(undefined));
+});
+
+test('a diff holds the lines of both texts', () => {
+  const text = fc.array(fc.constantFrom('a', 'b', ''), { maxLength: 7 }).map((lines) => lines.join('\n'));
+  fc.assert(
+    fc.property(text, text, (before, after) => {
+      const lines = diffLines(before, after);
+      const without = (kind: string): string =>
+        lines.flatMap((line) => (line.kind === kind ? [] : [line.text])).join('\n');
+      expect([without('added'), without('removed')]).toEqual([before, after]);
+    }),
+  );
+  expect(
+    diffLines('a\nb\nc', 'x\nb\ny')
+      .map(({ kind }) => kind)
+      .join(),
+  ).toBe('removed,added,same,removed,added');
+});
+
+test('a diff of large values is short, and shows where a long line differs', () => {
+  expect(diffLines('a\n'.repeat(20_000), 'b\n'.repeat(20_000)).length).toBeLessThan(500);
+  const long = 'x'.repeat(50_000);
+  const [removed, added] = diffLines(`${long}old${long}`, `${long}new${long}`);
+  expect(removed?.text).toMatch(/^…x{60}oldx{337}…$/);
+  expect(added?.text).toMatch(/^…x{60}newx{337}…$/);
+});
+
+test('indented JSON keeps large numbers, repeated names and strings', () => {
+  expect(indentJson('{"a":12345678901234567890, "a":[],"b":"{,\\" }"}')).toBe(
+    '{\n  "a": 12345678901234567890,\n  "a": [],\n  "b": "{,\\" }"\n}',
+  );
+  expect(indentJson('{')).toBeUndefined();
+});
+
+test("a prefix is narrowed to the user's grants", () => {
+  const readable = [spanOfPrefix('a/x/'), spanOfPrefix('b\xff')];
+  expect(readablePart('', readable)).toEqual({ start: 'a/x/', end: 'a/x0' });
+  expect(readablePart('', readable, 'b\xff1')).toEqual({ start: 'b\xff', end: 'c' });
+  expect(readablePart('a/x/1', readable)).toEqual({ start: 'a/x/1', end: 'a/x/2' });
+});

@@ -1,0 +1,472 @@
+// Drives the web console in headless Chromium against `npm start`. The tests share one page and one cluster, and
+// run in order. With KVORUM_SCREENSHOTS=<directory>, they also save every screen in both themes.
+
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Locator, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import { connect, type KvorumClient } from '../../src/client/index.js';
+import { Fatal, log, service, task } from '../../src/kit/index.js';
+import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import {
+  cleanUpAll,
+  connectTo,
+  currentLeader,
+  onCleanup,
+  startCommand,
+  temporaryDirectory,
+  untilPrints,
+} from '../e2e/processes.js';
+import { aWhile, until, waitTimeoutMs } from '../waiting.js';
+import { npmStart, startBrowser, type DevCluster } from './console-setup.js';
+import { describeWithProgram } from './programs.js';
+
+let dev: DevCluster;
+let kv: KvorumClient;
+let page: Page;
+/** Script errors, violations of the content security policy, and requests to other hosts. */
+const complaints: string[] = [];
+
+const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
+const dialog = (): Locator => page.locator('dialog[open]').last();
+const editor = (): Locator => page.getByLabel('Your version');
+const stored = async (key: string): Promise<string | undefined> => (await kv.get(key))?.text();
+
+function click(name: string | RegExp, within: Page | Locator = page): Promise<void> {
+  return within.getByRole('button', { name, exact: true }).first().click();
+}
+
+function shows(text: string | RegExp, within: Page | Locator = page): Promise<void> {
+  return within.getByText(text).first().waitFor();
+}
+
+async function go(fragment: string): Promise<void> {
+  await page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
+}
+
+async function confirm(verb: string): Promise<void> {
+  await click(verb, dialog());
+  await page.locator('dialog[open]').waitFor({ state: 'detached' });
+}
+
+async function open(url: string): Promise<void> {
+  await page.goto('about:blank');
+  await page.goto(url);
+}
+
+async function startEditing(key: string, text: string): Promise<void> {
+  await go(`#/keys?key=${key}`);
+  await page.getByLabel('Allow changes').check();
+  await region('Selection').getByRole('heading', { name: key }).waitFor();
+  await click('Edit');
+  await editor().fill(text);
+}
+
+async function screenshot(name: string): Promise<void> {
+  const directory = process.env['KVORUM_SCREENSHOTS'];
+  if (directory === undefined) return;
+  for (const colorScheme of ['dark', 'light'] as const) {
+    await page.emulateMedia({ colorScheme });
+    await aWhile(300);
+    await page.screenshot({ path: join(directory, `${name}-${colorScheme}.png`) });
+  }
+}
+
+describeWithProgram('chromium', 'the web console', (path) => {
+  beforeAll(async () => {
+    const [browser, cluster] = await Promise.all([startBrowser(path), npmStart(3)]);
+    dev = cluster;
+    kv = await connectTo(dev.endpoints);
+    page = await browser.newPage({ viewport: { width: 1280, height: 880 }, reducedMotion: 'reduce' });
+    page.setDefaultTimeout(waitTimeoutMs);
+    page.on('pageerror', (error) => complaints.push(error.stack ?? error.message));
+    page.on(
+      'console',
+      (message) => /Security Policy/.test(message.text()) && complaints.push(message.text()),
+    );
+    page.on(
+      'request',
+      (request) => new URL(request.url()).hostname !== '127.0.0.1' && complaints.push(request.url()),
+    );
+    page.on('dialog', (opened) => {
+      if (opened.type() !== 'beforeunload') complaints.push(`a script opened a dialog: ${opened.message()}`);
+      void opened.accept();
+    });
+  });
+  afterAll(cleanUpAll);
+
+  test('finds a key, edits it, shows the change of another client, and restores an old version', async () => {
+    await open(dev.url);
+    await shows('Access control is off');
+    await page.keyboard.press('2');
+    await shows('No keys yet');
+    await screenshot('empty');
+    await kv.put('config/checkout', '{"currency":"EUR","retries":3,"providers":["card","invoice"]}');
+    await kv.put('config/theme', 'dark');
+    for (const [id, name] of ['Grace', 'Edsger', 'Ada'].entries()) await kv.put(`users/${40 + id}`, name);
+    await shows('users/', region('Key tree'));
+
+    await page.keyboard.press('/');
+    await page.keyboard.type('users/4');
+    await page.getByRole('button', { name: 'users/41 Edsger' }).press('ArrowDown');
+    await page.keyboard.press('Enter');
+    await shows('Ada', region('Value'));
+    expect(await page.getByRole('button', { name: 'Edit' }).isDisabled()).toBe(true);
+    await page.getByLabel('Allow changes').check();
+    await click('Edit');
+    await editor().fill("Ada's\nLovelace");
+    await page.keyboard.press('Control+Enter');
+    await dialog().waitFor();
+    expect(await dialog().locator('.removed, .added').allTextContents()).toEqual([
+      'Ada',
+      "Ada's",
+      'Lovelace',
+    ]);
+    await click('Copy as curl', dialog());
+    expect(await page.getByLabel('curl command').inputValue()).toContain(`-H 'If-Match: "5"'`);
+    await screenshot('save');
+    await confirm('Save');
+    expect(await stored('users/42')).toBe("Ada's\nLovelace");
+
+    await kv.put('users/42', 'Countess of Lovelace');
+    await shows('Countess', region('Value'));
+    await shows('Countess', region('Key tree'));
+
+    await click('History', region('Selection'));
+    await page.getByRole('article', { name: 'Revision 5' }).waitFor();
+    await screenshot('versions');
+    await click('Restore', page.getByRole('article', { name: 'Revision 5' }));
+    await confirm('Restore');
+    expect(await stored('users/42')).toBe('Ada');
+  });
+
+  test('partitions the leader that served the page, and shows the election of a new one', async () => {
+    const leader = await currentLeader(kv);
+    const { term } = await kv.status();
+    await open(`http://${dev.endpoints[Number(leader.slice(1)) - 1]}/console/`);
+    let isWriting = true;
+    const writing = until(() => kv.put('visits', 'one more').then(() => !isWriting), 'the end of the writes');
+    await shows(/^[1-9]\d*$/, region('Writes per second'));
+    await screenshot('cluster');
+    await click('Partition', region(`Node ${leader}`));
+    const elected = page.locator('.node', { has: page.getByText('leader', { exact: true }) });
+    await until(
+      async () => (await elected.locator('h2').allTextContents()).some((id) => id !== leader),
+      'a new leader',
+    );
+    await shows(`${leader} stepped down`);
+    await shows(new RegExp(`(?!${leader})n\\d became the leader of term (?!${term}$)`));
+    await shows('Requests go to another node');
+    expect((await kv.status()).term).toBeGreaterThan(term);
+    await screenshot('partition');
+    await click('Heal', region(`Node ${leader}`));
+    await shows('Healthy');
+    await screenshot('healed');
+    isWriting = false;
+    await writing;
+  });
+
+  test('kills and restarts the node that served the page, and saves an edit meanwhile', async () => {
+    await open(dev.url);
+    await startEditing('config/theme', 'light');
+    await go('#/cluster');
+    await click('Kill', region('Node n1'));
+    await shows('stopped', region('Node n1'));
+    await go('#/keys?key=config/theme');
+    await click('Review and save');
+    await kv.get('config/theme');
+    await confirm('Save');
+    expect(await stored('config/theme')).toBe('light');
+    await go('#/cluster');
+    await click('Restart', region('Node n1'));
+    await shows('Healthy');
+  });
+
+  test('shows both versions after a conflict, and overwrites only on request', async () => {
+    await startEditing('users/41', 'mine');
+    await click('Review and save');
+    await kv.put('users/41', 'theirs');
+    await click('Save', dialog());
+    await shows('Conflict', dialog());
+    await click('Close', dialog());
+    await shows('theirs', region('Stored version'));
+    expect([await editor().inputValue(), await stored('users/41')]).toEqual(['mine', 'theirs']);
+    await screenshot('conflict');
+    await click('Review and overwrite');
+    await confirm('Save');
+    expect(await stored('users/41')).toBe('mine');
+  });
+
+  test('keeps markup, control characters and binary data as text or hex, and opens 1 MiB', async () => {
+    const markup = '<img src=x onerror=alert(1)><script>alert(2)<\\script>';
+    await kv.put('odd/<b id=bold>&#', markup);
+    await kv.put('odd/line\n\u202e', 'a\r\n\u001b[31m');
+    await kv.put(Buffer.from('odd/\xff', 'latin1'), Uint8Array.of(0, 255, 65));
+    await kv.put('odd/large', `${'x'.repeat(1_048_573)}end`);
+    await go('#/keys?prefix=odd/');
+    await click(/^<b id=bold>&#/);
+    await shows(markup, region('Value'));
+    expect(await page.locator('main img, main script, #bold').count()).toBe(0);
+    await click(/^line\\x0a\\xe2\\x80\\xae/);
+    await shows('\\x1b[31m', region('Value'));
+    await click('Edit');
+    expect(await editor().inputValue()).toBe('61 0d 0a 1b 5b 33 31 6d');
+    await click('Discard');
+    await click(/^\\xff/);
+    await shows('00 ff 41', region('Value'));
+    await screenshot('binary');
+    await click('Edit');
+    await editor().fill('00 f');
+    await click('Review and save');
+    await shows('is not hex');
+    await editor().fill('00 fe');
+    await click('Review and save');
+    await confirm('Save');
+    expect([...((await kv.get(Buffer.from('odd/\xff', 'latin1')))?.value ?? [])]).toEqual([0, 254]);
+    await click(/^large/);
+    await shows('1 MiB');
+    await click('Show all');
+    await until(
+      () => page.evaluate(`document.querySelector('pre').textContent.endsWith('xend')`),
+      'the whole value',
+    );
+    await go('#/keys?key=config/checkout');
+    await shows('"currency": "EUR"', region('Value'));
+    await screenshot('keys');
+  });
+
+  test('creates a key, and copies a request as a curl command that works', async () => {
+    await go('#/keys?prefix=notes/');
+    await click('New key');
+    await page.getByLabel('New key').fill("notes/it's");
+    await editor().fill("@$(true) 'quoted' %s é");
+    await click('Review and save');
+    await click('Copy as curl', dialog());
+    await promisify(execFile)('sh', ['-c', await page.getByLabel('curl command').inputValue()]);
+    expect(await stored("notes/it's")).toBe("@$(true) 'quoted' %s é");
+    await click('Save', dialog());
+    await shows('Conflict', dialog());
+    await click('Close', dialog());
+    await page.getByLabel('New key').fill('notes/other');
+    await click('Review and save');
+    await confirm('Save');
+    expect(await kv.count({ prefix: 'notes/' })).toBe(2);
+  });
+
+  test('deletes a prefix only after it is typed, and restores it with the time slider', async () => {
+    const { revision } = await kv.put('users/39', 'Barbara');
+    await go('#/keys?directory=users/');
+    await click('Delete prefix');
+    await shows('4 keys', dialog());
+    expect(await dialog().getByRole('button', { name: 'Delete' }).isDisabled()).toBe(true);
+    await dialog().getByRole('textbox').fill('users/');
+    await confirm('Delete');
+    expect(await kv.count({ prefix: 'users/' })).toBe(0);
+    await kv.put('users/42', 'Augusta');
+    await kv.put('users/43', 'Alan');
+    await go('#/history?prefix=users/');
+    await page.getByRole('slider').fill(String(revision));
+    await shows('5 keys changed');
+    await screenshot('history');
+    await click('Restore all');
+    await kv.put('users/43', 'Alan Turing');
+    await click('Restore', dialog());
+    await shows('Conflict', dialog());
+    await click('Close', dialog());
+    await shows('Alan Turing');
+    await click('Restore all');
+    await confirm('Restore');
+    const entries = await kv.range({ prefix: 'users/' }).all();
+    expect(entries.map((entry) => entry.text())).toEqual(['Barbara', 'Grace', 'mine', 'Ada']);
+  });
+
+  test('shows who holds a lock and who waits, and revokes a lease', async () => {
+    const held = await kv.lock('locks/report', { ttlMs: 600_000 });
+    const waiting = kv.lock('locks/report', { ttlMs: 600_000 });
+    await go('#/locks');
+    await shows('waits', region('Locks'));
+    const holder = region('Locks').getByRole('row', { name: 'holds' });
+    expect((await holder.getByRole('cell').allTextContents()).slice(0, 4)).toEqual([
+      'locks/report',
+      'holds',
+      'exclusive',
+      String(held.token),
+    ]);
+    await screenshot('locks');
+    await click('Revoke', region('Leases').getByRole('row', { name: new RegExp(`^${held.lease.id} `) }));
+    await confirm('Revoke');
+    await (await waiting).release();
+    await shows('No lock is held');
+  });
+
+  test("finds the kit's followers, sagas and services, skips an event and retries a dead letter", async () => {
+    let isBroken = true;
+    const ignore = (): void => undefined;
+    const checkout = task(kv, 'checkout/', { input: z.string() });
+    const worker = checkout.work(
+      async (input, { step }) => {
+        if (input === 'fails' && isBroken) throw new Fatal('the card was declined');
+        await step('reserve', { run: ignore, undo: ignore });
+        await step('pay', { run: () => until(() => !isBroken, 'the repair') });
+      },
+      { parallel: 2 },
+    );
+    worker.on('error', ignore);
+    const dead = await checkout.start('fails', { id: 'order-1' });
+    await checkout.start('waits', { id: 'order-2' });
+    const orders = log(kv, 'orders/', { Placed: z.string() });
+    const follower = orders.follow('billing', {
+      Placed: () => Promise.reject(new Error('unknown currency')),
+    });
+    follower.on('error', ignore);
+    const { position } = await orders.publish({ type: 'Placed', data: 'tea' });
+    const instance = await service<object>(kv, 'services/api/').register({
+      address: '10.0.0.5:8080',
+      meta: { zone: 'north' },
+    });
+    await dead.result().catch(ignore);
+
+    await go('#/kit');
+    await page.getByRole('link', { name: 'services/api/' }).click();
+    await shows('10.0.0.5:8080');
+    await screenshot('services');
+    await page.getByRole('link', { name: 'orders/' }).click();
+    await shows('unknown currency');
+    await screenshot('followers');
+    await click('Skip event');
+    await confirm('Skip');
+    await follower.reached(position);
+    await page.getByRole('link', { name: 'checkout/' }).click();
+    await click(/^running/);
+    await click('order-2');
+    await shows('reserve', page.getByLabel('Saga steps'));
+    await click(/^dead/);
+    await shows('the card was declined');
+    await screenshot('tasks');
+    isBroken = false;
+    await click('Retry');
+    await confirm('Retry');
+    await until(async () => (await dead.status())?.state === 'succeeded', 'the retried task');
+    await Promise.all([worker.close(), follower.close(), instance[Symbol.asyncDispose]()]);
+  });
+
+  test('has no fault controls on an ordinary node, and keeps typed text while that node is lost', async () => {
+    const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const cluster = parseClusterConfig({ members: [{ id: 'n1', address }] }, 'the test');
+    const options = {
+      nodeId: 'n1',
+      cluster,
+      dataDirectory: temporaryDirectory(),
+      logLevel: 'silent',
+    } as const;
+    let server = await startServer(options);
+    onCleanup(() => server.stop());
+    const single = await connectTo([address]);
+    await single.put('note', 'old');
+    await open(`http://${address}/console/`);
+    await shows('leader', region('Node n1'));
+    expect(await page.getByText(/^(Kill|Partition|Terms and leaders)$/).count()).toBe(0);
+    await startEditing('note', 'typed');
+    await server.stop();
+    await shows('Connection lost');
+    await click('Review and save');
+    await click('Save', dialog());
+    await shows('may or may not have been applied', dialog());
+    await click('Close', dialog());
+    expect(await editor().inputValue()).toBe('typed');
+    await screenshot('lost');
+    server = await startServer(options);
+    await shows('Live');
+    await click('Review and save');
+    await confirm('Save');
+    expect((await single.get('note'))?.text()).toBe('typed');
+    await single.close();
+    await server.stop();
+  });
+
+  test("signs in, starts at the user's grants, and keeps typed text when the token expires", async () => {
+    await kv.access.putRole({
+      name: 'people',
+      grants: [
+        { prefix: 'users/', read: true, write: true },
+        { key: 'config/theme', read: true },
+      ],
+    });
+    await kv.access.putUser({ name: 'ada', roles: ['people'], password: 'analytical engine' });
+    await kv.access.putUser({ name: 'admin', roles: ['root'] });
+    const { token } = await kv.access.createToken('admin', { note: 'operations' });
+    await kv.close();
+    kv = await connect({ endpoints: dev.endpoints, token, timeoutMs: waitTimeoutMs });
+    onCleanup(() => kv.close());
+    await kv.access.enable();
+
+    await open(`${dev.url}#/keys`);
+    await dialog().getByLabel('User').fill('ada');
+    await dialog().getByLabel('Password').fill('analytical engine');
+    await screenshot('sign-in');
+    await confirm('Sign in');
+    await shows('light', region('Key tree'));
+    await page.getByRole('link', { name: 'users/*' }).click();
+    await shows('Grace', region('Key tree'));
+    await startEditing('users/40', 'Grace Hopper');
+    await screenshot('grants');
+    expect(await page.context().cookies()).toEqual([]);
+
+    // A login lasts an hour, so the page's requests get a token that expires after a second instead.
+    const authorization = `Bearer ${(await kv.access.createToken('ada', { ttlMs: 1_000 })).token}`;
+    await page.route('**/v1/**', (route) =>
+      route.continue({ headers: { ...route.request().headers(), authorization } }),
+    );
+    await shows('Your session has ended', dialog());
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await click('Token', dialog());
+    await dialog()
+      .getByLabel('Token', { exact: true })
+      .fill((await kv.access.createToken('ada')).token);
+    await confirm('Sign in');
+    expect(await editor().inputValue()).toBe('Grace Hopper');
+    await click('Review and save');
+    await click('Copy as curl', dialog());
+    expect(await page.getByLabel('curl command').inputValue()).toMatch(/^(?!.*kvt_).*Bearer \$KVORUM_TOKEN/);
+    await confirm('Save');
+    expect(await stored('users/40')).toBe('Grace Hopper');
+  });
+
+  test('kvorum console lends its credentials to one tab, which edits roles, creates a token and explains', async () => {
+    const environment = { KVORUM_TOKEN: (await kv.access.createToken('admin')).token };
+    const command = startCommand(['console', '--endpoints', dev.endpoints.join(',')], { environment });
+    await untilPrints(command, /works once/);
+    await open(`${/^console (\S+)/.exec(command.stdout())?.[1]}`);
+    await shows('Healthy');
+    expect(page.url()).not.toContain('secret');
+    await page.keyboard.press('6');
+    await page.getByLabel('Allow changes').check();
+    await click('Edit users and roles');
+    const document = page.getByLabel('Users and roles as JSON');
+    await document.fill((await document.inputValue()).replace('config/theme', 'config/checkout'));
+    await click('Review and save');
+    await confirm('Save');
+    await region('Explain').getByLabel('User').fill('ada');
+    await page.getByLabel('Key or prefix').fill('config/checkout');
+    await click('Explain');
+    await shows('Allowed: the role "people"');
+    await region('Tokens').getByLabel('User').fill('ada');
+    await click('Create token');
+    await confirm('Create');
+    await shows(/kvt_\w+/);
+    await click('Hide');
+    await screenshot('access');
+    await page.setViewportSize({ width: 390, height: 820 });
+    await go('#/keys?key=config/checkout');
+    await shows('EUR', region('Value'));
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+    await screenshot('phone');
+  });
+
+  test('made no outside request, and had no script error', () => {
+    expect(complaints).toEqual([]);
+  });
+});
