@@ -9,6 +9,7 @@ const benchmarks = new Map([
   ['access', 'the cost of access control, and of many logins at once'],
   ['budget', 'CPU time of a put and a get, by process and thread'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
+  ['console', 'the size of the web console, and its key tree with a million keys and under writes'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
   ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
