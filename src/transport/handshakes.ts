@@ -1,8 +1,8 @@
 // Paces inbound TLS handshakes. Each one blocks the event loop for a few milliseconds, so starts are spaced
 // out and concurrency is limited: a connection flood must not delay established connections.
 //
-// Connections from members' addresses get every second start. They get no larger share while other
-// connections wait, because an address does not prove membership. Among the other connections, the address
+// Connections from members' addresses alternate with other connections. They get no more than half of the
+// handshakes while others wait, because an address does not prove membership. Among the other connections, the address
 // with the fewest pending handshakes goes first, so one address cannot starve the rest. Within an address the
 // newest connection goes first: under overload, admission control (admission.ts) evicts the oldest, so their
 // handshakes would be wasted.

@@ -178,7 +178,7 @@ export class Listener {
     await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 
-  /** Destroys all connections that are not admitted links, whatever their state. */
+  /** Destroys all connections, in any state, except the WebSockets that were handed to the owner. */
   destroyConnections(): void {
     this.server.closeAllConnections();
     for (const connection of this.protocols.connections) connection.drop();

@@ -88,8 +88,8 @@ export async function saveDataDirectory(
 }
 
 /**
- * The directory for the temporary copy of the store. When it is next to an output file, its name is derived
- * from the data directory, which only one backup command can lock. Backups of other data directories
+ * The directory for the temporary copy of the store. The copy may lie next to the output file. It is named
+ * after the data directory, which only one backup command can lock at a time. Backups of other data directories
  * therefore never touch it, and the next backup of the same data directory removes what a killed command left
  * behind.
  */

@@ -1,4 +1,5 @@
-// Finds the kit's logs, task queues and services by the shape of their keys. The kit keeps no registry, so this
+// Finds the event logs, task queues and services that applications created with `kvorum/kit`, by the layout
+// of their keys. There is no registry of them, so this file
 // walks the top of the key tree, with a bound on the number of requests.
 
 import { readLevel, type TreeChild } from '../data/entries.js';
@@ -13,7 +14,7 @@ export interface KitItem {
 }
 
 const requestsMax = 150;
-/** A directory with more subdirectories probably holds records, so only these are visited. */
+/** How many subdirectories of one directory are visited. A directory with more probably holds records. */
 const subdirectoriesMax = 20;
 
 function kindOf(prefix: Bytes, children: readonly TreeChild[]): KitKind | undefined {
@@ -38,7 +39,7 @@ export async function discover(readable: readonly Span[], stop: AbortSignal): Pr
     const { children } = await readLevel({ prefix, ...span }, stop);
     const kind = kindOf(prefix, children);
     if (kind !== undefined) found.push({ kind, prefix });
-    // The followers of a log can have task queues.
+    // The consumers of an event log can have task queues below it.
     const directories = children
       .filter(
         ({ key, isDirectory }) =>

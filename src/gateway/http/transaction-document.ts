@@ -128,13 +128,13 @@ const step: z.ZodType = named(
   z
     .strictObject({
       ...bytesFields({
-        put: 'Writes value to this key.',
+        put: 'Writes the field `value` to this key.',
         get: 'Reads this key.',
-        increment: 'Adds by to the integer at this key.',
-        min: 'Keeps the smaller of value and the integer at this key.',
-        max: 'Keeps the larger of value and the integer at this key.',
-        append: 'Appends value to this key.',
-        putStamped: 'Writes value to a new sequential key with this prefix.',
+        increment: 'Adds the field `by` to the integer at this key.',
+        min: 'Sets this key to the smaller of its current integer and the field `value`.',
+        max: 'Sets this key to the larger of its current integer and the field `value`.',
+        append: 'Appends the field `value` to this key.',
+        putStamped: 'Writes the field `value` to a new sequential key with this prefix.',
         value: 'The value to write. For min and max: a decimal integer.',
       }),
       delete: z.union([text, span], 'must be a key, or a range such as { "prefix": "a/" }').optional(),

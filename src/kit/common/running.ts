@@ -38,7 +38,7 @@ export class ErrorListeners {
   add(event: string, listener: Listener): void {
     checkEvent(event, listener);
     if (this.#listeners.size >= listenersMax && !this.#listeners.has(listener)) {
-      const message = `error has ${listenersMax} listeners already, which is the limit; remove some with off`;
+      const message = `the 'error' event has ${listenersMax} listeners already, which is the limit; remove some with off`;
       throw new KvorumError('OVERLOADED', message, { details: { listenersMax } });
     }
     this.#listeners.add(listener);

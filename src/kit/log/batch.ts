@@ -210,7 +210,7 @@ export class Batch {
       return this.#rejected(error);
     }
     return this.#rejected(
-      new KvorumError('CONFLICT', 'a compare that the handler gave to expect does not hold'),
+      new KvorumError('CONFLICT', 'a compare that the handler passed to tx.expect() does not hold'),
     );
   }
 

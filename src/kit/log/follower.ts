@@ -80,7 +80,7 @@ export class OpenFollower implements Follower {
     const [timeoutMs, signal] = [timeoutOf(given.timeoutMs, kitLimits.delayMsMax), signalOf(given.signal)];
     const wait = new AbortController();
     const onAbort = (): void =>
-      wait.abort(new KvorumError('ABORTED', 'reached was aborted', { cause: signal?.reason }));
+      wait.abort(new KvorumError('ABORTED', 'reached() was aborted', { cause: signal?.reason }));
     const message = `the follower ${this.#plan.name} did not reach ${position} within ${timeoutMs} ms; see its status()`;
     const cancel = kv.clock.setTimer(timeoutMs, (isClosed) =>
       wait.abort(isClosed ? closedError() : new KvorumError('TIMEOUT', message)),

@@ -87,7 +87,7 @@ export class MigrationRun {
     };
     await this.#migration.up({ tx, id, attempt: ++this.#attempt, signal: this.#options.signal, each });
     if (this.#isInEach)
-      throw invalid(`the migration ${this.#migration.id} returned while each was running; await it`);
+      throw invalid(`the migration ${this.#migration.id} returned while each() was still running; await the call to each()`);
     // A migration with a half-done range is not applied, even if `up` caught the error.
     if (failure !== undefined) throw failure.error;
   }
@@ -96,7 +96,7 @@ export class MigrationRun {
     rangeStepOf(checkOptions(call.range, 'each', ['prefix', 'start', 'end']), 'the range of each');
     checkFunction(call.fn, 'the second argument of each');
     if (this.#isInEach)
-      throw invalid('each was called while another each was running; await one before the next');
+      throw invalid('each() was called while another each() was running; await one before the next');
     this.#isInEach = true;
     try {
       for (let limit = pageEntriesMax, isDone = false; !isDone;) {

@@ -81,7 +81,7 @@ export class Steps {
 
   async #step(name: string, definition: StepDefinition<unknown>): Promise<unknown> {
     this.#run.throwIfAborted();
-    if (this.#isClosed) throw new Fatal('step was called after the handler had returned; await every step');
+    if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
       const index = this.reached.length;
       const step = this.#reach(name, definition);

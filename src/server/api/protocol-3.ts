@@ -10,7 +10,7 @@ export const largeValueMessage = `a value is larger than ${kvLimits.valueBytesMa
 
 export function forProtocol3(frame: ResponseFrame): ResponseFrame {
   if (hasLargeValue(frame)) {
-    // A write that returns a record has conflicted, but a transaction may have written.
+    // A plain write returns a record only on a conflict, so it wrote nothing. A transaction may have written.
     const outcome = frame.kind === 'transacted' ? 'unknown' : 'none';
     return errorResponse(frame.requestId, 'TOO_LARGE', largeValueMessage, outcome);
   }

@@ -142,7 +142,7 @@ function publicBytes(key: KeyObject): Uint8Array {
   return new Uint8Array(der.subarray(publicKeyPrefix.length));
 }
 
-/** The sixth position exists only while access control is on, when every member's software can read it. */
+/** The sixth field is written only if access control is on, which implies that every member can read it. */
 function writeMembership(membership: JoinedMembership): Uint8Array {
   const { formation, secret, memberId, members, isAccessEnabled } = membership;
   const { index, payload } = defined(members, 'the membership for a joining node');

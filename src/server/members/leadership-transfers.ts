@@ -12,7 +12,7 @@ import { recentlyActive, isLeading, type MemberChangesContext } from './context.
 
 /** Requests that wait for their target to catch up. */
 const preparingMax = 16;
-/** A target gets this many of the longest election timeouts to catch up. */
+/** How long a target may take to catch up, as a multiple of `electionTimeoutMsMax`. */
 const prepareTimeouts = 5;
 
 interface Transfer {

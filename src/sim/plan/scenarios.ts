@@ -108,8 +108,8 @@ function installs(random: Prng, plan: Plan): ReturnType<Scenario> {
 
 /**
  * Log entries overtake a snapshot. One of three nodes keeps a shorter log. As leader it sends a snapshot to a
- * member that was briefly away, and is killed on delivery. The next leader still has the entries, and sends
- * them while the snapshot's store is being opened.
+ * member that was briefly away, and the leader is killed when the snapshot arrives. The next leader still has
+ * the entries, and sends them while the snapshot's store is being opened.
  */
 function overtaken(random: Prng, plan: Plan): ReturnType<Scenario> {
   const names = namesOf(plan).slice(0, 3);
@@ -309,7 +309,7 @@ function lateCopies(random: Prng, plan: Plan): ReturnType<Scenario> {
   ]);
   const operations = rounds.flatMap((roundMs) =>
     clients.flatMap((_, client) =>
-      // The first request is delayed; the later ones acknowledge its response.
+      // The first request is delayed and retried. Later requests acknowledge the response to the retry.
       [20, 1_000, 1_200, 2_300, 2_500, 4_000].map((afterMs): PlannedOperation => {
         const key = `key/${random.integer(0, 3)}`;
         const atMs = roundMs + afterMs + random.integer(0, 60);
@@ -417,8 +417,8 @@ function versions(random: Prng, plan: Plan): ReturnType<Scenario> {
 
 /**
  * A member loses power unnoticed just before the format upgrade, and returns with the old software while
- * stalled disks keep the upgrade from committing. The leader cannot reject it yet, and sends it an entry that
- * it must not accept.
+ * stalled disks keep the upgrade from committing. The leader cannot reject the member yet, and replicates the
+ * upgrade entry, which the member must not accept.
  */
 function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number): Fault[] {
   const leader = random.integer(0, nodes - 1);

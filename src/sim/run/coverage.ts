@@ -180,7 +180,7 @@ const coverageGroups = {
     'guard failed': { floor: common, words: 'a fenced write was rejected because its lock was lost' },
     'late write without a guard': {
       floor: common,
-      words: 'an unfenced write succeeded after its lock was lost',
+      words: 'a write without a fencing token succeeded after its lock was lost, which is allowed',
     },
   },
   // Four percent of the larger clusters run mixed versions.
@@ -221,7 +221,7 @@ const coverageGroups = {
     'stranger refused': { floor: common, words: 'an attacker without the cluster secret was rejected' },
     'stranger dialed': {
       floor: common,
-      words: "a node reached an attacker at an unreachable member's address",
+      words: "a node connected to an attacker that had taken over a member's address",
     },
     'term refused': { floor: common, words: 'an implausibly high term was rejected' },
     // An eighth of the runs have authenticated clients, most of them with a session hijacker.

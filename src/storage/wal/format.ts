@@ -1,7 +1,7 @@
 // The on-disk format of the write-ahead log: segment headers and frames. This file does no IO, and never
 // reads or allocates by an unchecked length. All numbers are little-endian; u64 stays below 2^53. The format
-// follows etcd's WAL, hashicorp/raft-wal and LogCabin's SegmentedLog, which differ in the failures that they
-// can distinguish after a crash. See ../README.md for the recovery rule that it supports.
+// draws on etcd's WAL, hashicorp/raft-wal and LogCabin's SegmentedLog.
+// See ../README.md for the recovery rule that it supports.
 //
 // Segment file `0000000001.wal`: a header of 4,096 bytes, then batches of frames, then zeros up to its
 // capacity.

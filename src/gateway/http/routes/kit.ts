@@ -13,8 +13,8 @@ import { route, type Context, type Route } from '../route.js';
 import { count, named } from '../schemas.js';
 
 const bytesMax = 65_536;
-const prefix = key.describe('The prefix that was given to the kit.');
-const limit = integer(1, 1_000).optional().describe('The most tasks in the response. Default 100.');
+const prefix = key.describe('The key prefix that was passed to log(), task() or service().');
+const limit = integer(1, 1_000).optional().describe('The maximum number of tasks in the response. Default 100.');
 const states = [
   'ready',
   'delayed',
@@ -39,7 +39,7 @@ const follower = named(
     name: z.string(),
     kind: z.enum(['follow', 'on']),
     position: z.string(),
-    lag: count.describe('The number of events after its position.'),
+    lag: count.describe('The number of events that the follower has not handled yet.'),
     types: z.array(z.string()),
     isActive: z.boolean(),
     blocked: z
@@ -122,7 +122,7 @@ export const kitRoutes: readonly Route[] = [
     method: 'POST',
     path: '/v1/kit/followers',
     operationId: 'skipEvent',
-    summary: 'Pass over the event that blocks a follower',
+    summary: 'Skip the event that a follower keeps failing on',
     parameters: {},
     body: { bytesMax, schema: skipRequest },
     responses: { 200: done, 409: { description: 'That event does not block the follower.' } },

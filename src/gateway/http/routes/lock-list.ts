@@ -31,7 +31,7 @@ const lockList = named(
   'LockList',
   z.object({
     locks: z.array(named('LockQueue', z.object({ name: z.string(), contenders: z.array(contender) }))),
-    next: count.nullable().describe('The after of the next page, or null after the last.'),
+    next: count.nullable().describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
   }),
 );
 
@@ -44,7 +44,7 @@ export const lockListRoute = route({
     'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages.',
   parameters: {
     name: key.optional().describe('Only this lock.'),
-    after: integer(0).optional().describe('The next of the previous page.'),
+    after: integer(0).optional().describe('The field `next` of the previous page.'),
     ...callParameters,
   },
   responses: { 200: { description: 'The locks.', schema: lockList } },

@@ -7,7 +7,7 @@ import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
 import { count, named } from '../schemas.js';
 
-const id = z.string().describe('Identifies the token. It is no secret.');
+const id = z.string().describe('Identifies the token. It is not secret.');
 const expiresMs = count.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
 
 const token = named(

@@ -18,11 +18,11 @@ const valueBytesMax = 8 * 1_048_576;
 const batchMin = 4;
 
 const parameters = {
-  prefix: z.string().optional().describe('The children start with this. It need not end in a slash.'),
+  prefix: z.string().optional().describe('The prefix whose children are listed. It need not end in a slash.'),
   start: z.string().optional().describe('Ignores the keys before this one.'),
   end: z.string().optional().describe('Ignores this key and all later ones.'),
   after: key.optional().describe('The last child of the previous page.'),
-  limit: integer(1, 1_000).optional().describe('The most children in the page. Default 100.'),
+  limit: integer(1, 1_000).optional().describe('The maximum number of children in the page. Default 100.'),
   revision: integer(1).optional().describe('Reads the state at this past revision.'),
   ...callParameters,
 };
@@ -52,7 +52,7 @@ export const treeRoute = route({
   path: '/v1/tree',
   operationId: 'getTree',
   summary: 'List the keys and directories directly below a prefix',
-  description: 'The children of one page show one revision.',
+  description: 'All children in one page are read at the same revision.',
   parameters,
   responses: {
     200: {

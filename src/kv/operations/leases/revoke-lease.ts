@@ -19,7 +19,7 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
     const { change, tables } = scope;
     const lease = tables.leases.get(leaseId);
     if (lease === undefined) return change.result('LEASE_NOT_FOUND', 0);
-    // Only the first call checks, because a large lease is deleted over several.
+    // A large lease is deleted over several calls of this function. Only the first checks the permission.
     if (context.load === undefined && !mayRevoke(tables, lease, context)) return change.result('DENIED', 0);
     context.load ??= new LeaseDeletion([lease]);
     assert(context.load instanceof LeaseDeletion, 'another command is in progress');

@@ -1,9 +1,9 @@
 // Supports the linearizability check of multi-key deletes. Each key may be linearizable on its own even
 // though no single instant for the delete fits all the keys. In that case a client saw a partial delete.
 //
-// Once the delete is fixed at one instant, the keys can be checked independently again. Only return times are
-// tried as instants, because operations that are concurrent with any other instant are also concurrent with
-// the next return. Each delete is checked separately.
+// Once the delete is fixed at one instant, the keys can be checked independently again. Only the times at
+// which some operation returned are tried. That is enough: every operation in progress at an instant is still
+// in progress at the next such time. Each delete is checked separately.
 
 import type { HistoryOperation } from '../../history/file.js';
 
