@@ -78,7 +78,10 @@ describe('the scheduler', () => {
     const storedAt = (savedMs: number): StoredBackup => ({ file: 'f', header: { ...header, savedMs } });
     const calls: string[] = [];
     const signals: AbortSignal[] = [];
-    const disk = { save: () => Promise.resolve(storedAt(time.nowMs)) };
+    const disk = {
+      save: () => Promise.resolve(storedAt(time.nowMs)),
+      prune: (): Promise<void> => Promise.resolve(void calls.push('prune')),
+    };
     const scheduler = new BackupScheduler({
       clock: time.clock,
       timers: time.timers,
@@ -87,7 +90,7 @@ describe('the scheduler', () => {
       directory: () => ({
         newest: () => Promise.resolve(foundMs === undefined ? undefined : storedAt(foundMs)),
         save: () => disk.save(),
-        prune: () => Promise.resolve(void calls.push('prune')),
+        prune: () => disk.prune(),
       }),
       source: (signal) => {
         signals.push(signal);
@@ -125,6 +128,18 @@ describe('the scheduler', () => {
     disk.save = save;
     await pass(5);
     expect([calls.slice(1), scheduler.stats.failure]).toEqual([['backupSaved', 'prune'], undefined]);
+  });
+
+  test('an old backup that cannot be deleted is reported, and causes no extra backups', async () => {
+    const { scheduler, calls, disk, pass } = schedulerOf();
+    const { prune } = disk;
+    disk.prune = () => Promise.reject(new Error('EPERM'));
+    await pass(99);
+    expect(calls).toEqual(['backupSaved', 'backupFailed']);
+    expect(scheduler.stats.failure).toContain('saved, but an old backup could not be deleted: EPERM');
+    disk.prune = prune;
+    await pass(4);
+    expect([calls.slice(2), scheduler.stats.failure]).toEqual([['backupSaved', 'prune'], undefined]);
   });
 
   test('a hung directory is reported, releases the store, gets no second attempt and does not block a stop', async () => {

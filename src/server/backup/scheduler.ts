@@ -120,8 +120,14 @@ export class BackupScheduler {
     this.noteNewest(saved);
     const tookMs = Math.round(clock.nowMs() - startedMs);
     report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
-    await directory.prune(saved, schedule.keep, step);
-    this.succeeded();
+    try {
+      await directory.prune(saved, schedule.keep, step);
+      this.succeeded();
+    } catch (error) {
+      // An early retry would save another backup, and those would displace the older ones ahead of time.
+      if (!aborter.signal.aborted)
+        this.failed(error, 'it was saved, but an old backup could not be deleted: ');
+    }
     // Backups that take longer than the interval still leave the node alone for half of the time.
     return Math.max(this.dueInMs(), Math.min(tookMs, schedule.intervalMs));
   }
@@ -158,9 +164,9 @@ export class BackupScheduler {
     this.retryMs = retryMsMin;
   }
 
-  private failed(cause: unknown): void {
+  private failed(cause: unknown, prefix = ''): void {
     const { directory } = this.options.schedule;
-    const error = cause instanceof Error ? cause.message : String(cause);
+    const error = prefix + (cause instanceof Error ? cause.message : String(cause));
     this.failure = `the scheduled backup to ${directory} failed: ${error}`;
     this.options.report({ kind: 'backupFailed', directory, error });
   }
