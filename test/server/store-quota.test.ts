@@ -5,8 +5,9 @@ import { expect, test } from 'vitest';
 import type { ClientCommand, ClientOperation } from '../../src/kv/commands.js';
 import { thisSoftware } from '../../src/kv/format-level.js';
 import { RequestService } from '../../src/server/api/request-service.js';
-import { defaultNodeConfig } from '../../src/server/config/node-config.js';
+import { defaultNodeConfig, type NodeConfig } from '../../src/server/config/node-config.js';
 import { StoreQuota } from '../../src/server/resources/store-quota.js';
+import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { iterations } from '../iterations.js';
 import { Bench, command, del, deleteRange, put } from '../kv/helpers.js';
@@ -134,4 +135,45 @@ test('a restarted node measures its data only if it has a quota', () => {
     [undefined, 'proposed'],
     [1_065, 'NO_SPACE'],
   ]);
+});
+
+/** A test cluster has no option for the quota. A machine keeps its configuration across restarts. */
+function setQuota({ machines }: TestCluster, quotaBytes: number): void {
+  for (const machine of machines)
+    Object.assign((machine as unknown as { config: NodeConfig }).config.store, { quotaBytes });
+}
+
+test('three nodes agree on the size, and each new leader enforces the quota and clears it', async () => {
+  await using cluster = await testCluster({ nodes: 3, seed: 1 });
+  setQuota(cluster, 1_000);
+  const kv = cluster.client();
+  const untilSize = (bytes: number) =>
+    cluster.waitFor(() => cluster.machines.every(({ node }) => node?.health?.quota?.dataBytes === bytes));
+  const rejected = { code: 'NO_SPACE', outcome: 'none' };
+  await kv.put('a', 'x'.repeat(35));
+  await kv.put('b', 'x'.repeat(835), { lease: await kv.grantLease({ ttlMs: 20_000 }) });
+  await untilSize(1_000);
+  // Long enough for a flush, so that a restarted node must scan its store.
+  await cluster.advance(2 * defaultNodeConfig.store.groupIntervalMs);
+
+  for (let round = 0; round < 3; round++) {
+    const { leader } = cluster;
+    cluster.crash(leader);
+    await expect(kv.put('c', '')).rejects.toMatchObject({ code: 'NO_SPACE' });
+    cluster.restart(leader);
+    await untilSize(1_000);
+  }
+
+  // The rejected write would have opened this client's session.
+  const other = cluster.client();
+  await expect(other.put('c', '')).rejects.toMatchObject(rejected);
+  await other.delete('a');
+  await untilSize(900);
+  await other.put('c', 'x'.repeat(35));
+  await expect(kv.put('d', '')).rejects.toMatchObject(rejected);
+
+  await cluster.advance(25_000);
+  await untilSize(100);
+  await kv.put('d', '');
+  expect(await kv.get('b')).toBeUndefined();
 });
