@@ -37,8 +37,8 @@ export function isTraced(): boolean {
 }
 
 /**
- * Publishes the events of `tracePromise` for a request that was just submitted. That function cannot be used here: it would publish the
- * whole response, and the engine's errors arrive as results.
+ * Publishes the events of `tracePromise` for a request that was just submitted. That function cannot be used
+ * here: it would publish the whole response, and the engine's errors arrive as results.
  */
 export function traceRequest(request: EngineRequest, pending: Promise<EngineResult | KvorumError>): void {
   const trace: { -readonly [Field in keyof RequestTrace]: RequestTrace[Field] } = contextOf(request);

@@ -225,12 +225,12 @@ export class ServerNode {
     };
   }
 
-  /** `undefined` until the node is a running member. */
   /** Opens online backups without an access check, for the node's own schedule. `undefined` without a replica. */
   get backups(): Pick<Services['backups'], 'open'> | undefined {
     return this.replica?.isHalted === false ? this.services?.backups : undefined;
   }
 
+  /** `undefined` until the node is a running member. */
   get health(): NodeHealth | undefined {
     return this.services?.health;
   }
