@@ -147,7 +147,7 @@ function linearizability({ operations }: ChaosEvidence): CheckOutcome {
   switch (found.result) {
     case 'linearizable': {
       const keys = formatCount(new Set(operations.map(({ k }) => k)).size, 'key');
-      const description = `the operations on each of ${keys} have a sequential order that respects real time and explains every response`;
+      const description = `all ${keys} are linearizable: the operations on each have a sequential order that respects real time and explains every response`;
       return { name, result: 'holds', words: description, proof: [] };
     }
     case 'violation':

@@ -290,7 +290,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL28',
     name: 'a page that was read ahead is used although the batch before it ended early',
     test: { file: follow, name: 'reads the next page during a batch, and drops it if the batch ends early' },
-    edits: [{ file: 'kit/log/term.ts', find: ' || outcome.cursor.position !== end', replace: '' }],
+    edits: [{ file: 'kit/log/follow-loop.ts', find: ' || outcome.cursor.position !== end', replace: '' }],
   },
   {
     id: 'KL29',

@@ -114,6 +114,6 @@ export function rejectionOf(
   if (before === now) return undefined;
   return new KvorumError(
     'CONFLICT',
-    `the target is a mirror of the range ${before} ({} means all keys), not of ${now}; use the same range, or a different target; ${overwriteAdvice}`,
+    `the target is a mirror of the range ${before}, not of ${now} (an empty object means all keys); use the same range, or a different target; ${overwriteAdvice}`,
   );
 }

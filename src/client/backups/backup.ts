@@ -161,8 +161,8 @@ class OpenBackup implements Backup {
     // Once every node has been tried, start another round.
     if (this.#avoid.size + 1 >= this.#engine.nodes().length) this.#avoid.clear();
     if (nodeId !== undefined) this.#avoid.add(nodeId);
-    // If no node was reachable, the connection states at the time of the timeout explain more than this
-    // error.
+    // If no node was reachable, drop this error. The final timeout error describes every connection,
+    // which is more useful.
     this.#retry(nodeId === undefined ? undefined : error);
   }
 

@@ -25,7 +25,7 @@ export interface Addresses {
   readonly dialsMembers?: boolean;
 }
 
-/** Longer than an election, so that a node that is merely waiting for one is not abandoned. */
+/** How long the client stays connected to a node without a leader. It is longer than an election takes. */
 const rebalanceMs = 3_000;
 
 export class Connections {
@@ -324,7 +324,7 @@ export class Connections {
   }
 
   lost(connection: Connection): void {
-    // Parked addresses of the same node are needed now.
+    // Dial this node's other addresses, which were unused (parked) while this connection was up.
     for (const other of this.byAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();
     }
@@ -415,7 +415,7 @@ export class Connections {
     return other === undefined && only?.isIndirect === true ? only : undefined;
   }
 
-  /** Lets a load balancer choose another node. Without waiting requests, that would only interrupt streams. */
+  /** Reconnects, so that a load balancer can choose another node. Used only while requests are waiting. */
   private rebalance(): void {
     const reason = `the node has had no contact with a leader for ${rebalanceMs} ms; reconnecting, so that a load balancer can choose another node`;
     if (this.events.pendingCount > 0) this.strandedConnection?.reconnect(reason);

@@ -1,5 +1,5 @@
-// Waits for keys to change. The caller reads the data itself, so a compacted or restored history is only one
-// more reason to wake up. This file has no Node imports.
+// Waits until a key in some ranges changes. It returns no data: the caller reads the keys again. If history
+// was compacted or the cluster was restored, the wait simply ends too. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

@@ -1,4 +1,4 @@
-// The context that every handler of the kit receives.
+// Declares the context that `kvorum/kit` passes to every user handler of an event, task or migration.
 
 import type { TransactionScope } from '../../client/transactions/types.js';
 

@@ -1,4 +1,5 @@
-// `Fatal`, and the form in which the kit stores an error. This file has no Node imports.
+// Defines `Fatal`, the error with which a handler stops further retries, and the form in which errors are
+// stored. This file has no Node imports.
 
 import { kitLimits } from './limits.js';
 

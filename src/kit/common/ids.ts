@@ -1,5 +1,6 @@
-// Makes ids and fingerprints. An id is random, except in a handler's transaction: there it is derived from the
-// handler's id and a counter, so that a repeated run makes the same ids.
+// Generates the ids of events and tasks, and hashes (fingerprints) of their inputs. An id is random, except
+// in a handler's transaction. There it is derived from the handler's id and a counter, so that a retried
+// handler generates the same ids.
 
 import { createHash } from 'node:crypto';
 import { toHex } from '../../base/bytes.js';

@@ -1,4 +1,5 @@
-// `Running`, the handle of a worker or follower, and the delivery of its errors.
+// Defines `Running`, the handle of a background task worker or event log follower, and delivers its errors to
+// listeners.
 
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid } from '../../client/arguments.js';
@@ -9,7 +10,7 @@ import { errorRecordOf } from './errors.js';
 
 /** A worker or follower. It runs in the background until it is closed, or its client is. */
 export interface Running<Status = unknown> extends AsyncDisposable {
-  /** Reads how far behind it is, what blocks it and since when. Fails as `get` does. */
+  /** Reads its lag, what blocks it, and since when. Fails with the same errors as `get`. */
   status(): Promise<Status>;
   /**
    * Adds a listener for the errors that it recovers from, such as a handler that threw. Without a listener,

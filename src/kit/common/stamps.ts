@@ -1,5 +1,5 @@
-// Stamps: the 20 hexadecimal digits that `putStamped` appends to a key. The first 16 are the revision of the
-// commit. This file has no Node imports.
+// Helpers for stamps, the 20 hexadecimal digits that `putStamped` appends to a key to make it sequential. The
+// first 16 are the revision of the commit. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
 

@@ -1,5 +1,6 @@
-// Runs the handlers of consecutive events in one transaction, and commits their writes together with the cursor.
-// The cursor never moves past an event whose handler has failed.
+// Runs the handlers of consecutive events of an event log in one transaction. Their writes commit together
+// with the cursor, the stored position of the consumer (follower). The cursor never moves past an event whose
+// handler has failed.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

@@ -1,5 +1,5 @@
-// Reads, lists and changes the cursors of followers. Every change compares the cursor that it replaces. This file
-// has no Node imports.
+// Reads, lists and changes cursors. A cursor is the stored position of a follower, a named consumer of an
+// event log. Every change is a compare-and-swap. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

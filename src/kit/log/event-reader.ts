@@ -1,4 +1,5 @@
-// Reads the events after a cursor, together with the cursor and the log's floor at the same revision.
+// Reads the next page of events for a follower (a consumer of an event log). At the same revision it reads
+// the follower's cursor and the log's floor, the last position that retention has deleted.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/entry.js';

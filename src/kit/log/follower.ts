@@ -1,5 +1,6 @@
-// The lifecycle of a follower in one process: it registers its cursor, stands by until it may take the lock, follows,
-// and starts over after any error. The lock only prevents wasted work; the cursor's compare keeps it correct.
+// Runs a follower, a named consumer of an event log, in one process. The follower registers its cursor (its
+// stored position), waits for its lock, handles events, and starts over after any error. The lock only
+// prevents duplicate work. Correctness comes from comparing the cursor in every commit.
 
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, signalOf, timeoutOf } from '../../client/arguments.js';
@@ -15,7 +16,7 @@ import { isStamp, stampAfter } from '../common/stamps.js';
 import { readCursor, skipEvent, writeCursor } from './cursors.js';
 import { reportOf } from './inspect.js';
 import { missingTypes, type FollowerPlan } from './plan.js';
-import { Term } from './term.js';
+import { FollowLoop } from './follow-loop.js';
 import type { Follower, FollowerStatus } from './types.js';
 
 export class OpenFollower implements Follower {
@@ -158,7 +159,10 @@ export class OpenFollower implements Follower {
     }
   }
 
-  /** Creates the cursor, or adds this software's new types to it so that older software stops ignoring them. */
+  /**
+   * Creates the cursor, or adds this process's event types to it. A process without handlers for them then
+   * stops following, so that it cannot skip those events.
+   */
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;
     const { signal } = this.#stop;
@@ -178,7 +182,7 @@ export class OpenFollower implements Follower {
     this.#onStarted();
   }
 
-  /** Waits while the cursor has types that this software would ignore. */
+  /** Waits while the cursor lists event types for which this process has no handler. */
   async #standBy(): Promise<void> {
     for (let isReported = false; ; isReported = true) {
       const { cursor, revision } = await this.#readOwnCursor();
@@ -196,16 +200,16 @@ export class OpenFollower implements Follower {
     const { store, name, ttlMs } = this.#plan;
     const stopped = this.#stop.signal;
     const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: stopped });
-    const term = new AbortController();
-    const end = (): void => term.abort(stopped.aborted ? stopped.reason : lock.signal.reason);
+    const loop = new AbortController();
+    const end = (): void => loop.abort(stopped.aborted ? stopped.reason : lock.signal.reason);
     for (const signal of [stopped, lock.signal]) signal.addEventListener('abort', end);
     if (stopped.aborted || lock.signal.aborted) end();
     this.#isFollowing = true;
     this.#error = undefined;
     try {
-      await new Term(this.#plan, term.signal, (error) => this.#errors.emit(error)).run();
+      await new FollowLoop(this.#plan, loop.signal, (error) => this.#errors.emit(error)).run();
     } catch (error) {
-      term.signal.throwIfAborted();
+      loop.signal.throwIfAborted();
       throw error;
     } finally {
       this.#isFollowing = false;

@@ -48,8 +48,8 @@ export class HandlerScope extends ForwardingScope {
   }
 
   /**
-   * Once the handler has returned, reads never settle: nothing awaits the code that waits for them, so its failure
-   * would end the process.
+   * A read that is still pending when the handler returns never settles. If it failed instead, nothing would
+   * catch the rejection, and the process would exit.
    */
   async #track<T>(start: () => Promise<T>): Promise<T> {
     const read = new Promise<T>((resolve) => resolve(start()));

@@ -1,5 +1,5 @@
-// The keys and records of a log. The command line and other tools read them without knowing the schemas. This
-// file has no Node imports.
+// Defines the key layout and stored records of an event log. The command line and other tools read them
+// without knowing the events' schemas. This file has no Node imports.
 
 import type { ErrorRecord } from '../common/errors.js';
 import { parseRecord } from '../common/json-record.js';
@@ -9,7 +9,7 @@ export const streamVersionMax = 16 ** versionDigits - 2;
 
 export class LogKeys {
   readonly prefix: string;
-  /** The log's `About`. */
+  /** The key of the log's settings record (`About`). */
   readonly about: string;
   /** Followed by a stamp: a published event, or only the header of an appended one. */
   readonly events: string;

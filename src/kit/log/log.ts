@@ -1,4 +1,5 @@
-// `log`: validates the arguments of each method and delegates to the module that implements it.
+// Implements `log()`, the entry point of durable event logs. It validates the arguments of each method and
+// delegates to the module that implements it.
 
 import type { Kvorum } from '../../client/api.js';
 import { timeoutOf } from '../../client/arguments.js';

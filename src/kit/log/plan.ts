@@ -1,4 +1,5 @@
-// Validates the arguments of a follower, and holds the result.
+// Validates the name, handlers and options of an event log consumer (follower), and bundles them as its
+// settings.
 
 import { describeArgument, invalid, ttlOf } from '../../client/arguments.js';
 import { checkInteger, checkName } from '../common/arguments.js';

@@ -1,5 +1,6 @@
-// Trims a log that has `keepMs`. Any client that publishes or follows may do it; the compare on the log's `about`
-// key lets only one of them succeed. Nothing is deleted that a cursor has not passed.
+// Deletes the old events of an event log that has `keepMs`. Any client that publishes or consumes events may
+// do this. Each deletion compares the log's settings key, so only one concurrent attempt succeeds. An event
+// is deleted only after every consumer has handled it.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

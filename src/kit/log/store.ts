@@ -1,4 +1,5 @@
-// What all parts of one log share, and the checks that run before its first use.
+// Holds the state that all parts of one event log share, and checks the log's stored settings before its
+// first use.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

@@ -1,4 +1,4 @@
-// Reads and erases the events of one stream.
+// Reads and erases the events of one stream, a versioned sequence of events within an event log.
 
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { sendUntilKnown } from '../common/commit.js';

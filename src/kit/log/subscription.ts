@@ -1,5 +1,7 @@
-// `log.on`: a follower that starts one task for each event, and a worker for those tasks. The follower copies an
-// event without decoding it, so an invalid or failing event holds up only its own task and stream.
+// Implements `log.on`, which handles each event of an event log as a durable task with retries. It runs a log
+// consumer (follower) that creates one task per event, and a worker that runs those tasks. The event is
+// copied into the task without being decoded. An invalid or failing event therefore delays only its own task
+// and later events of the same stream.
 
 import { checkOptions } from '../common/arguments.js';
 import type { Running } from '../common/running.js';
@@ -54,8 +56,9 @@ export function eventTasks(store: LogStore, name: string): EventTasks {
 }
 
 /**
- * An event's id can repeat: a task that is started again after its `keepMs` publishes under the same derived ids.
- * The later event's task then gets the position as a suffix. Only the holder of the cursor starts these tasks, so
+ * Returns the work that creates one task per event, named after the event's id. Two events can have the same
+ * id: a handler derives event ids from its task id, and a task id can be reused after `keepMs`. The second
+ * event's task then gets the event's position as a suffix. Only the active follower creates these tasks, so
  * the lookup needs no compare.
  */
 function startingWork({ kv }: LogStore, tasks: EventTask): BatchWork {
@@ -103,7 +106,7 @@ export class OpenSubscription implements Subscription {
     });
     this.#follower = new OpenFollower(plan);
     this.started = this.#follower.started;
-    // A follower that is refused, for example because it was forgotten, must not leave its worker behind.
+    // If the follower stops permanently, for example after `log.forget`, its worker must stop too.
     void this.#follower.done.then(() => this.#worker.close());
   }
 

@@ -1,5 +1,5 @@
-// Publishes and appends events, alone or inside a transaction. A position is assigned at the commit, so no event
-// can appear before one that a follower has already seen.
+// Writes events to an event log, alone or inside a transaction. An event gets its position at the commit, so
+// it can never appear before one that a consumer has already seen.
 
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';

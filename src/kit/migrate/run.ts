@@ -58,7 +58,7 @@ export class MigrationRun {
     const keys = this.#keys;
     const key = keys.appliedAt(index);
     await this.#kv.transact(async (own) => {
-      // An expectation instead of a read leaves the choice of the snapshot to `up`.
+      // A read would fix the transaction's snapshot now. An expectation lets the first read in `up` fix it.
       own.expect({ key, exists: false });
       this.isCommitting = false;
       await this.#up(own);
@@ -72,7 +72,8 @@ export class MigrationRun {
 
   async #up(own: TransactionScope): Promise<void> {
     const id = this.#keys.prefix + this.#migration.id;
-    // Inside `each`, the outer `tx` means the page's: a write to the final commit would be lost on resuming.
+    // Inside `each()`, the migration's `tx` forwards to the current page's transaction. A write buffered for
+    // the final commit would be lost if the migration resumed after a crash.
     const tx = new ForwardingScope(() => this.#page ?? own);
     deriveIdsFrom(tx, id);
     let calls = 0;

@@ -7,9 +7,9 @@ import type { HandlerContext } from '../common/context.js';
 /** The argument of a migration's `up`. Its `tx` commits together with the record that the migration is applied. */
 export interface MigrationContext extends HandlerContext {
   /**
-   * Calls `fn` forevery entry of a range, and commits page by page, so the range may be of any size. After a crash
-   * it continues after the last committed page. Await each call before the next, and make the same calls in every
-   * run.
+   * Calls `fn` for every entry of a range, and commits page by page, so the range may be of any size. After a
+   * crash it continues after the last committed page. Await each call before the next, and make the same
+   * calls in every run.
    */
   readonly each: (
     range: RangeSelection,

@@ -1,5 +1,6 @@
-// Chooses ready tasks for a worker's free slots, and claims them. Workers divide the lanes among themselves to
-// avoid races. That is only a preference: the compares of the claim decide who gets a task.
+// Chooses ready tasks for a worker's free slots, and claims them. The queue of ready tasks is split into
+// lanes, which the workers divide among themselves to avoid races. That is only a preference: the claim's
+// transaction decides which worker gets a task.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/transactions/types.js';
@@ -84,7 +85,10 @@ export class Claimer {
     return 0;
   }
 
-  /** A task that may have killed its workers runs alone, before its neighbors have used up their attempts. */
+  /**
+   * A task that may have crashed earlier workers runs alone, so that it does not use up the attempts of other
+   * tasks.
+   */
   #mustRunAlone({ deaths = 0 }: Ticket): boolean {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }

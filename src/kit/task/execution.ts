@@ -16,7 +16,9 @@ import { checkOrFatal, Steps, type Reached } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
 const backoffMsMax = 60_000;
-/** How long a task waits for a worker with other code. */
+/**
+ * How long a task is delayed when this worker's code cannot handle it, so that another worker can take it.
+ */
 const otherCodeDelayMs = 5_000;
 
 /** What an execution needs from its worker. */
@@ -78,7 +80,7 @@ export class Execution {
       if (await this.#deferIfNewer()) return false;
       return await this.#forward().catch((error: unknown) => this.#afterFailure(error));
     } catch (error) {
-      // A move has found a cancellation request.
+      // The last transaction found a cancellation request.
       if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
       throw error;
     }

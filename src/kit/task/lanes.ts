@@ -1,5 +1,6 @@
-// A worker's view of the ready tasks: a cursor and up to two buffered pages for each lane. A cursor only moves forward
-// past entries that have left the lane, so no read crosses the keys that earlier claims deleted.
+// A worker's view of the ready tasks, whose queue is split into lanes (partitions). It keeps a read position
+// and up to two buffered pages for each lane. The position advances only past tasks that have left the lane,
+// so reads do not scan the keys that earlier claims deleted.
 
 import { endOf, laneCount, stampDigits } from './layout.js';
 import { parseTicket, type Ticket } from './records.js';

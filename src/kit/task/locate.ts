@@ -9,7 +9,7 @@ import type { TaskStatus } from './types.js';
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
 
-/** The key that a task is under. */
+/** The key that holds a task in its current state. */
 export interface Place {
   readonly state: 'ready' | 'delayed' | 'waiting' | 'running' | 'dead';
   readonly key: string;

@@ -1,5 +1,6 @@
-// The transaction steps that move a task to its next key, shared by workers and by handles. The caller adds the compare
-// and the deletion of the key that the task leaves. This file has no Node imports.
+// Builds the transaction steps that move a task to its next state. Each state has its own key, so a move
+// writes the new key. The caller adds the compare and the deletion of the old key. This file has no Node
+// imports.
 
 import type { Kvorum } from '../../client/api.js';
 import type { CompareOptions, PutStampedStep, PutStep, Step } from '../../client/transactions/types.js';

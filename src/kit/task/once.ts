@@ -1,4 +1,5 @@
-// `once`: idempotency keys. It stores the records of ended tasks, without a queue.
+// Implements `once`, which runs a function at most once per idempotency key. It stores each result in the
+// same record format as a finished task, but uses no queue.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';

@@ -4,7 +4,10 @@
 import { KvorumError } from '../../base/errors.js';
 import type { ErrorRecord } from '../common/errors.js';
 
-/** The value of the one key that a task is under until it ends. Each move carries it to the next key. */
+/**
+ * The value of the key that holds an unfinished task in its current state. It is copied to the next key when
+ * the state changes.
+ */
 export interface Ticket {
   readonly id: string;
   readonly key?: string | undefined;

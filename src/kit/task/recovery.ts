@@ -1,5 +1,5 @@
-// Returns the claims of dead workers to their lanes. Any worker may do this at any time: each move compares the
-// claim, and a worker id is never used again, so an owner that is gone stays gone.
+// Requeues the tasks that dead workers had claimed. Any worker may do this at any time. Each transaction
+// compares the claim, and worker ids are never reused, so a dead owner cannot return.
 
 import type { Step } from '../../client/transactions/types.js';
 import { batchMax, toReady } from './moves.js';

@@ -1,5 +1,6 @@
-// One run of user code: a handler with its steps, or one undo or confirm. It owns the signal and the timeout,
-// and collects the reads and writes of `tx` into a draft that the claim commits.
+// Runs user code for a task once: a handler with its steps, or one undo or confirm function. It owns the
+// abort signal and the timeout. The reads and writes of `tx` are collected in a draft, which is committed
+// together with the task's new state.
 
 import { KvorumError } from '../../base/errors.js';
 import { controlOf, type DetachedCommit } from '../../client/transactions/control.js';

@@ -1,5 +1,5 @@
-// Moves delayed tasks to their lanes when they are due. It reads from the earliest time that can have an entry,
-// and so does not cross the keys that it has deleted.
+// Moves delayed tasks to the ready queue when they are due. It reads from the earliest time that can have a
+// task, so it does not scan the keys that it has already deleted.
 
 import type { Entry } from '../../client/entry.js';
 import type { Step } from '../../client/transactions/types.js';

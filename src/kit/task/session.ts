@@ -1,5 +1,6 @@
-// One session of a worker: a lease, the key w/<id> under it, and the loops that run while both exist. A worker
-// that loses its lease, or is unsure which tasks it has claimed, starts a new session with a new id.
+// One session of a task worker: a lease, the registration key w/<id> attached to it, and the loops that run
+// while both exist. A worker that loses its lease, or is unsure which tasks it has claimed, starts a new
+// session with a new id.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Lease } from '../../client/leases/types.js';

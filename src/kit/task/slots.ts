@@ -1,8 +1,9 @@
-// The slots of a worker. A task takes one from its claim until it has left the worker and its user code has
-// returned, so a handler that ignores its signal cannot make the worker exceed `parallel`.
+// Limits how many tasks a worker runs at once. A task holds a slot from its claim until it is finished or
+// given back and its handler has returned. A handler that ignores its abort signal therefore cannot make the
+// worker exceed `parallel`.
 //
-// A task that only waits for the response to its last commit frees its slot early. The next claim then follows
-// that commit in the same round trip, and the client's order of writes applies the commit first.
+// A task that only waits for the response to its last commit frees its slot early. The next claim is then
+// sent right after that commit, and the cluster applies them in that order.
 
 import type { Claim } from './claim.js';
 import { Execution, type ExecutionHost } from './execution.js';

@@ -1,5 +1,5 @@
-// Rejects a queue that was copied to a store with lower revisions. New entries would sort before the copied
-// ones and before the workers' cursors, and would never run.
+// Rejects a task queue that was copied to a cluster with lower revisions. Tasks are ordered by the revision
+// that created them, so new ones would sort before the workers' read positions and never run.
 
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import { allLanes } from './lanes.js';

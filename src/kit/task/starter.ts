@@ -1,4 +1,5 @@
-// Stores new tasks, on their own or in a caller's transaction. An id is taken only if no record has it.
+// Stores new tasks, on their own or in a caller's transaction. Starting an id that already exists creates no
+// second task.
 
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid } from '../../client/arguments.js';

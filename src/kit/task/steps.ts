@@ -18,7 +18,7 @@ const stepsMax = 1_000;
 /** A step that the handler has reached. */
 export interface Reached extends StepDefinition<unknown> {
   readonly name: string;
-  /** The `id` of its contexts. */
+  /** The `id` that the step's `run`, `undo` and `confirm` functions receive. */
   readonly id: string;
 }
 

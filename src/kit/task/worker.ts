@@ -1,4 +1,5 @@
-// The worker that `work` returns. It runs one session after another until it or its client is closed.
+// Implements the task worker that `task.work()` returns. It runs one session (a lease and its claims) after
+// another, until it or its client is closed.
 
 import { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';

@@ -6,7 +6,7 @@ import type { Grant } from './model.js';
 
 /** Keys that kvorum itself writes. A grant covers them only if it begins with this prefix or covers all keys. */
 const reserved = { start: 'kvorum/', end: 'kvorum0' } as const;
-/** Keys are never empty, so a range that starts here has every key before its end. */
+/** The smallest possible key, since keys are never empty. */
 const firstKey = '\0';
 
 /** The keys in which a user's retried HTTP requests are recorded. Every user may read and write its own. */

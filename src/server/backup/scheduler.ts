@@ -1,5 +1,5 @@
 // Decides when a node saves its next scheduled backup, and tracks the outcome for the metrics and the status.
-// One attempt runs at a time. A failure is reported and retried, and never reaches the node.
+// One attempt runs at a time. A failure is reported and retried, and never stops the node.
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

@@ -7,8 +7,9 @@
 //                    u64 acknowledgedThrough, then the operation
 //   … guarded:       u8 5, the same header, then the guard (u64 createRevision, u16 key length, key),
 //                    then the operation
-//   … by slot:       u8 7, or 8 if guarded; the 24 bytes of id and time hold u32 slot, the epoch's
-//                    u32 position and u64 index, and the first 8 bytes of the id
+//   … by slot:       u8 7, or 8 if guarded; names the session by its slot in the session table. The id and
+//                    time are replaced by u32 slot, the u32 position and u64 log index of the command that
+//                    opened the session (its epoch), and the first 8 bytes of the id
 //   leader command:  u8 number, then its fields
 //   operation:       u8 number, u8 flags, then its fields; optional fields come last, in flag order
 
@@ -25,7 +26,7 @@ export interface CommandFeatures {
   ranges: number;
   /** The command attaches a key to a lease. */
   putsWithLease: boolean;
-  /** The command has a flag, a step or a value size of the etcd API. */
+  /** The command uses a flag or step that was added for the etcd API, or a value above the native limit. */
   usesEtcdOption: boolean;
   isGuarded: boolean;
   isBySlot: boolean;

@@ -3,7 +3,7 @@
 // PROTOCOL_ERROR and no option to allow it. The API does not use the header.
 //
 // The replacement has the same decoded length, so both sides' HPACK tables stay the same size (RFC 7541 §4.1).
-// Whatever is not understood passes unchanged, and is left to `node:http2` to judge.
+// Whatever is not understood passes unchanged, and is left to `node:http2` to validate.
 
 import { concatBytes } from '../../../base/bytes.js';
 

@@ -86,7 +86,7 @@ async function readPage(context: Context, span: KeySpan, after: Revision, limit:
   const revision = last.modRevision;
   const complete = first.changes.filter(({ modRevision }) => modRevision < revision);
   if (complete.length > 0) return { changes: complete, position: revision - 1, more: true };
-  // The page is part of one revision, whose size the limits of a command bound.
+  // The page holds only part of one revision, so read the rest. The command limits bound its size.
   let { changes, more } = first;
   while (more) {
     const position = { afterRevision: revision, afterSub: changes.at(-1)?.sub ?? 0, revision };

@@ -120,7 +120,7 @@ class ValueCounts {
  * Resolves optional operations without a search, repeating until nothing changes:
  * - A write whose value no operation requires is dropped. In a valid order nothing reads between it and the
  *   next write, so the order stays valid without it.
- * - The only writer of a value that was read did happen, no later than the first such read returned.
+ * - If a value was read and only one operation writes it, that write took effect before the read returned.
  *
  * Definite writes that are never read stay, and share one value number.
  */

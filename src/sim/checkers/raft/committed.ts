@@ -124,7 +124,7 @@ export class CommittedChecker implements RaftChecker {
     if (catchUpTargets === undefined) return;
     this.catchUpTargets.delete(nodeId);
     if (durableIndex >= catchUpTargets) return;
-    const message = `resumed voting after a repair with entries only up to ${durableIndex}, although entries up to ${catchUpTargets} were committed before the repair`;
+    const message = `the node resumed voting after a repair, but its log is durable only up to ${durableIndex}, although entries up to ${catchUpTargets} were committed before the repair`;
     this.violations.add('durableAcknowledgement', nodeId, message);
   }
 

@@ -1,5 +1,6 @@
-// The loop of a follower that holds the lock: it reads a page, runs it as a batch, and adapts the size of the
-// next one. Its only durable state is the cursor, which is read with every page and compared by every commit.
+// The main loop of an event log consumer (a follower) while it is the active one. It reads a page of events,
+// runs their handlers as one batch, and adapts the size of the next page. Its only durable state is the
+// cursor, its stored position in the log. The cursor is read with every page and compared by every commit.
 
 import { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
@@ -13,13 +14,16 @@ import { fenceTrims, startTrimming } from './retention.js';
 const retryMsFirst = 100;
 const retryMsMax = 30_000;
 
-export class Term {
+export class FollowLoop {
   readonly #plan: FollowerPlan;
   readonly #signal: AbortSignal;
   readonly #report: (error: unknown) => void;
   readonly #reader: EventReader;
   #size: number;
-  /** How many more batches have one event, so that an event that ends the process is found. */
+  /**
+   * How many more batches are limited to one event. After a crash, this isolates an event that kills the
+   * process.
+   */
   #singles = 0;
   #hasStarted = false;
   /** Consecutive batches that committed nothing. */
@@ -33,7 +37,9 @@ export class Term {
     this.#size = plan.batch;
   }
 
-  /** Follows the log. Returns when the cursor is no longer one that this software may move. */
+  /**
+   * Handles events until the cursor changes kind, or lists event types for which this process has no handler.
+   */
   async run(): Promise<void> {
     const { store, kind, types } = this.#plan;
     const { kv, keys } = store;
@@ -79,7 +85,10 @@ export class Term {
     return { state: { key: state.key, cursor, modRevision: revision, revision }, events: ahead.events };
   }
 
-  /** Counts this start in the cursor, because a handler that ends its process cannot record an error. */
+  /**
+   * Counts in the cursor that a process has started at this position. This detects a crash loop, since a
+   * handler that kills its process cannot record an error.
+   */
   async #start(state: CursorState, event: PageEvent): Promise<void> {
     const { kv, keys, keepMs } = this.#plan.store;
     const { starts = 0, position, blocked } = state.cursor;
