@@ -1,4 +1,5 @@
-// The kit screen: a list of logs, task queues and services, beside the selected one.
+// The console's screen for data that applications store with `kvorum/kit`: a list of event logs, task queues
+// and registered services, beside the details of the selected one.
 
 import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';

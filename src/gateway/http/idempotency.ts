@@ -77,7 +77,7 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
   const earlier = results.find(({ entry }) => entry !== undefined)?.entry;
   if (earlier !== undefined) return replay(earlier, request);
   const { key, createRevision } = defined(guard, 'the guard that failed');
-  const message = `the lock ${formatKey(key)} is not held under token ${createRevision}; nothing was changed`;
+  const message = `the lock ${formatKey(key)} is not held under fencing token ${createRevision}; nothing was changed`;
   throw new KvorumError('GUARD_FAILED', message);
 }
 

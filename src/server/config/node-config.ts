@@ -42,7 +42,7 @@ const limitsSettings = {
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'writes received and not yet applied, whether or not they are in the log',
+    words: 'limit on the number of writes received and not yet applied, whether or not they are in the log',
   },
   pendingCommandBytesMax: {
     default: 64 * mebibyte,

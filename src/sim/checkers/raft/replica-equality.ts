@@ -145,7 +145,7 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
   const tablesFound = hashHex(tables.high, tables.low);
   const tablesExpected = hashHex(applied.tablesHigh, applied.tablesLow);
   if (tablesFound === tablesExpected) return undefined;
-  return `the store's table hash is ${tablesExpected}, but their records hash to ${tablesFound}`;
+  return `the store's table hash is ${tablesExpected}, but its table records hash to ${tablesFound}`;
 }
 
 function isHeadOf(key: ByteString, version: Version, byKey: ReadonlyMap<ByteString, Uint8Array>): boolean {
