@@ -142,7 +142,8 @@ function readVersion(body: Buffer, at: number): SavedVersion {
     return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
   }
   const end = next + writtenBytes + body.readUInt32BE(next + 24);
-  // No object spread: it is ten times slower, and this runs for every version.
+  // Avoid object spread here: it is ten times slower than listing the fields, and this function runs for
+  // every key version.
   return {
     revision,
     sub,

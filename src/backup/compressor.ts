@@ -6,10 +6,7 @@ import { FrameWriter, type Frame } from './frames.js';
 
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
 const bodyBytesMin = 256;
-/**
- * Once this many consecutive frames were incompressible, compression is tried on only one frame out of this
- * many.
- */
+/** After this many incompressible frames in a row, compression is tried only once per this many frames. */
 const incompressibleMax = 16;
 /**
  * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
@@ -44,7 +41,8 @@ export class BackupCompressor {
     const isSkipped = this.incompressibleCount >= incompressibleMax && number % incompressibleMax !== 0;
     const isTried = kind === 'versions' && packing === 'plain' && body.length >= bodyBytesMin && !isSkipped;
     const compressed = isTried ? deflated(body) : undefined;
-    // A failure surfaces when this frame is awaited, which may never happen.
+    // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
+    // may never be awaited.
     compressed?.catch(() => undefined);
     this.pending.push({ frame, compressed });
     const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.aheadMax : 0));

@@ -1,5 +1,6 @@
-// Decodes a backup as untrusted input. Each part it yields is intact and in order, but the backup is known to
-// be complete only when the totals arrive. A caller that acts on earlier parts must be able to roll back.
+// Decodes a backup file, which is untrusted input. Each part that the decoder yields is intact and in order,
+// but the backup is known to be complete only when the totals of the end frame arrive. A caller that acts on
+// earlier parts must be able to roll back.
 
 import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';

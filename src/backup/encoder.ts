@@ -26,7 +26,10 @@ export class BackupEncoder {
     return this.frames.write('header', encodeHeader(header));
   }
 
-  /** Encodes a part as frames of about 256 KiB. A larger version gets a frame of its own. */
+  /**
+   * Encodes a part as frames of about 256 KiB. A key version that is larger than that gets a frame of its
+   * own.
+   */
   part(part: SavedPart): Uint8Array[] {
     if (part.kind === 'access') return [this.frames.write('access', encodeAccessItems(part.items))];
     if (part.kind === 'moments') {

@@ -26,7 +26,8 @@ const frameHeadBytes = 16;
 /** The body size that a writer aims for. */
 export const bodyBytesTarget = 262_144;
 /**
- * The largest body. It has space for the largest version plus the versions that precede it in the same frame.
+ * The size limit of a frame body. It has space for the largest key version plus the versions that precede it
+ * in the same frame.
  */
 export const bodyBytesMax = 2 * 1_048_576;
 

@@ -79,7 +79,8 @@ const names = Object.keys(fields) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup, so that older releases read it where they can. */
 export function backupVersionOf(header: BackupHeader): number {
-  // An older release would ignore the field, and restore an incomplete backup as a complete one.
+  // An older release would ignore the `salvage` field, and restore an incomplete backup as if it were
+  // complete.
   if (header.salvage !== undefined) return 3;
   return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
 }

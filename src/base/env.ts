@@ -166,8 +166,9 @@ export interface Network {
   /** Bytes accepted by `send` but not yet sent; 0 for a closed link. */
   bufferedBytes(link: LinkId): number;
   /**
-   * Gives an inbound link a client or member slot after its hello was accepted. Until then it counts as
-   * unauthenticated and may be evicted by newer connections. Returns an error if no slot is free.
+   * Gives an inbound link one of the connection slots for clients or members, after its handshake (`hello`)
+   * was accepted. Until then the link counts as unauthenticated and may be evicted by newer connections.
+   * Returns an error if no slot is free.
    */
   admit(link: LinkId): KvorumError | undefined;
   /** The link's remote origin; `undefined` if it is closed. */

@@ -87,8 +87,8 @@ export class Hash64 {
   }
 
   private addWordsByByte(bytes: Uint8Array, start: number, end: number): void {
-    // The lanes stay in locals during the loop, which is hot: every value read passes through this loop or
-    // the one in `addWordsByCopy`.
+    // The two halves of the hash state stay in local variables because this loop is hot: every value read
+    // passes through this loop or the one in `addWordsByCopy`.
     let { high, low } = this;
     for (let i = start; i < end; i += 4) {
       const word =

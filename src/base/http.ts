@@ -50,12 +50,15 @@ export interface ApiResponse {
 /** A rejection is logged as a bug, and the connection is closed without a response. */
 export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
 
-/** The unverified token. Another scheme, such as the basic authentication of a proxy, is not meant for the node. */
+/**
+ * Returns the unverified bearer token of a request. An `Authorization` header with another scheme, such as
+ * basic authentication for a proxy, is ignored because it is not meant for the node.
+ */
 export function bearerTokenOf(headers: ApiRequest['headers']): string | undefined {
   return /^bearer\b(.*)$/is.exec(headers['authorization']?.toString() ?? '')?.[1]?.trim();
 }
 
-/** The address for per-address limits and the audit log. Empty for this machine. */
+/** The address for per-address limits and the audit log. Empty for a loopback connection. */
 export function addressOf({ address, isLocal }: Origin): string {
   return isLocal ? '' : address;
 }

@@ -21,7 +21,7 @@ export interface Chain {
   readonly isTrusted: boolean;
 }
 
-/** Bounds the signature checks for one handshake. */
+/** The most CA certificates that a peer may present. This bounds the signature checks for one handshake. */
 const presentedMax = 16;
 
 /**

@@ -65,7 +65,8 @@ export class Credentials {
     const anchors = cas.filter((one) => !isSelfIssued(one) && isTrustAnchor(one, cas));
     this.cas = cas;
     this.hasIntermediateAnchor = anchors.length > 0;
-    // Of two copies of a certificate, OpenSSL keeps the first.
+    // The CAs that are marked as trust anchors come first, because OpenSSL keeps only the first of two copies
+    // of a certificate.
     this.#ca = [...anchors.map(encodeTrustAnchor), ...cas].join('');
     if (certificate === undefined || key === undefined) {
       if (certificate === undefined && key === undefined) return;

@@ -76,7 +76,8 @@ function readLength(bytes: Uint8Array, at: number): { readonly from: number; rea
   if (first === undefined) throw malformed();
   if (first < 0x80) return { from: at + 1, length: first };
   const count = first & 0x7f;
-  // No certificate has an element of 16 MiB. A count of 0 means indefinite length, which DER forbids.
+  // The length may take at most 3 bytes, because no certificate has an element of 16 MiB. A count of 0 means
+  // indefinite length, which DER forbids.
   if (count === 0 || count > 3) throw malformed();
   let length = 0;
   for (let i = 1; i <= count; i++) length = length * 256 + (bytes[at + i] ?? NaN);

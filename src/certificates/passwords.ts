@@ -25,7 +25,7 @@ export function hashPasswordSync(password: Uint8Array, salt: Uint8Array): ByteSt
   return hashOf(salt, scryptSync(password, salt, keyBytes, cost));
 }
 
-/** The salt of a hash. Without a hash it is all zeros, so that the check can run anyway. */
+/** The salt of a hash. If there is no hash, the salt is all zeros, so that a password check can still run. */
 export function saltOf(hash: ByteString | undefined): Uint8Array {
   return hash === undefined ? new Uint8Array(saltBytes) : fromByteString(hash.slice(1, 1 + saltBytes));
 }

@@ -1,5 +1,6 @@
-// The clock of a chaos run: nanoseconds since the run began. It uses the machine's monotonic clock, so times
-// from different load processes are comparable, but times from another machine or boot are not.
+// The clock of a chaos run (`kvorum chaos`): nanoseconds since the run began. It uses the machine's monotonic
+// clock, so times from different load processes (the run's client processes) are comparable, but times from
+// another machine or boot are not.
 
 export class RunClock {
   private readonly base: bigint;

@@ -1,6 +1,6 @@
-// The interfaces through which a chaos run controls node, mirror and load processes. The CLI implements them,
-// so the run knows no executables or paths. An implementation must stop every process it started, however the
-// run ends.
+// The interfaces through which a chaos run controls its processes: the nodes, the mirror, and the load
+// processes that act as clients. The CLI implements these interfaces, so the run knows no executables or
+// paths. An implementation must stop every process it started, however the run ends.
 
 import type { EventOf } from '../server/events.js';
 import type { LoadCommand, LoadReport } from './load/messages.js';

@@ -1,6 +1,6 @@
 // Measures how much a chaos run tested, because a pass means little if few operations or faults occurred. The
-// required minimums follow from the run's duration and plan. This file checks no guarantee and has no side
-// effects.
+// required minimums follow from the run's duration and its plan (the schedule of faults). This file checks no
+// guarantee and has no side effects.
 
 import { statsOf, type ChaosStats } from './report/stats.js';
 import {
@@ -48,7 +48,10 @@ export interface Coverage {
   readonly nodes: readonly NodeCoverage[];
 }
 
-/** The required fraction of the nominal request rate, of which half are writes. */
+/**
+ * The fraction of the nominal request rate that must be acknowledged. Half of the nominal requests are
+ * writes.
+ */
 const acknowledgedShareMin = 1 / 50;
 /** The required fraction of planned faults. Some are skipped because no node is available. */
 const faultsShareMin = 1 / 2;

@@ -1,4 +1,5 @@
-// TLS credentials for the clients of a run, whose certificates may be replaced while they run.
+// TLS credentials for the clients of a chaos run. The certificates may be replaced while the clients are
+// running.
 
 import type { TlsOptions } from '../client/index.js';
 

@@ -1,6 +1,6 @@
-// Determines which faults prevented a node from leading: a fault on the node itself, or several faults that
-// together cut it off from a majority. The effect of one fault on one node or link is called an obstacle.
-// This file has no side effects.
+// For the report of a chaos run, determines which faults prevented a node from leading: a fault on the node
+// itself, or several faults that together cut it off from a majority. The effect of one fault on one node or
+// link is called an obstacle. This file has no side effects.
 
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';

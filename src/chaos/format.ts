@@ -1,4 +1,5 @@
-// Formats numbers and durations for the report, the CLI summary and messages. No side effects.
+// Formats numbers and durations for the report, the CLI summary and the messages of a chaos run. No side
+// effects.
 
 /** `12,345`. */
 export function formatNumber(value: number): string {

@@ -1,6 +1,6 @@
-// Explains each leader change and each period without a leader. A fault explains a change only if it
-// obstructed the old leader at that time. Any other change is due to the cluster or the machine.
-// No side effects.
+// Explains each leader change and each period without a leader in a chaos run. A fault explains a change only
+// if it obstructed the old leader at that time. Any other change is due to the cluster or the machine. No
+// side effects.
 
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';

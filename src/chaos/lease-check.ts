@@ -1,5 +1,6 @@
-// Checks the leases of a run by reading their keys. The keys must exist while the holder may rely on the
-// lease, be deleted atomically, and not outlive it. No side effects.
+// Checks the leases of a chaos run by the recorded reads of their keys. The keys of a lease must exist while
+// the holder may rely on the lease, must be deleted atomically, and must not outlive the lease. No side
+// effects.
 
 import type { HistoryOutcome } from '../sim/history/file.js';
 import { formatCount } from './format.js';

@@ -1,8 +1,9 @@
-// The two disaster faults: under load, the cluster loses all its machines or its majority, permanently. It
-// restarts at the same addresses from a backup taken seconds earlier, or from a survivor's data.
+// The two disaster faults of a chaos run: under load, the cluster permanently loses all its machines or a
+// majority of them. The cluster restarts at the same addresses from a backup taken seconds earlier, or from a
+// survivor's data.
 //
-// The restored cluster must not start until every lease of the old one has expired, because a lock holder
-// relies on its lock until then or until it reaches the new cluster.
+// The restored cluster must not start until every lease of the old cluster has expired, because a lock holder
+// relies on its lock until its lease expires or it reaches the new cluster.
 
 import { pause, type RunClock } from '../clock.js';
 import type { NodeControl } from '../control.js';
@@ -42,8 +43,9 @@ export async function loseEverything(context: LossContext, afterMs: number): Pro
 }
 
 /**
- * Like `loseEverything`, but restores from one of `survivors`, a minority. They must have been following the
- * leader, or the uncommitted entries of a deposed leader would be restored as if committed.
+ * Like `loseEverything`, but restores from one of `survivors`, a minority of the nodes. The survivors must
+ * have been following the leader, or the uncommitted entries of a deposed leader would be restored as if
+ * committed.
  */
 export async function loseMajority(context: LossContext, survivors: readonly string[]): Promise<string> {
   const { control } = context;

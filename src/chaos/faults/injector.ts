@@ -1,6 +1,7 @@
-// Executes a fault plan against real processes and links, and records what was actually done. Only one fault
-// at a time controls a node's process, and a fault with no available node is recorded as skipped. At most a
-// minority has corrupt disks at any time, and `heal` ends every fault.
+// Executes the fault plan (the schedule of faults) of a chaos run against real processes and links, and
+// records what was actually done. Only one fault at a time controls a node's process, and a fault with no
+// available node is recorded as skipped. At most a minority has corrupt disks at any time, and `heal` ends
+// every fault.
 
 import { setMaxListeners } from 'node:events';
 import { assertNever } from '../../base/assert.js';
@@ -213,7 +214,8 @@ export class Injector {
     wait: () => Promise<void>,
   ): Promise<Effect> {
     const departure = prng.chance(0.5) ? 'lost' : 'removed';
-    // Until they are voters again, the quorum depends on the other nodes.
+    // Until the replacements are voters, the quorum depends on the other nodes, so the replaced nodes count
+    // as recovering.
     for (const node of nodes) this.recovering.set(node, Infinity);
     await this.each(nodes, (node, control) => control.removeNode(node.id, departure));
     await wait();

@@ -1,5 +1,5 @@
-// Turns a planned network fault and its target nodes into a rule for the links. Details that the plan leaves
-// open come from the fault's own PRNG.
+// Turns a planned network fault of a chaos run and its target nodes into a rule for the proxied links.
+// Details that the plan leaves open come from the fault's own PRNG.
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';

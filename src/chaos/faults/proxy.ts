@@ -1,6 +1,6 @@
-// A TCP proxy between one dialer and one node. It forwards bytes in order, and can hold, delay, throttle or
-// drop them, reset connections or refuse new ones. It never alters a byte, and a connection that dropped
-// bytes never delivers later ones.
+// The TCP proxy with which a chaos run injects network faults between one dialer (a client or node) and one
+// node. It forwards bytes in order, and can hold, delay, throttle or drop them, reset connections or refuse
+// new ones. It never alters a byte, and a connection that dropped bytes never delivers later ones.
 
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Prng } from '../../base/prng.js';

@@ -29,8 +29,9 @@ export interface HttpCallerContext {
   readonly nodeCount: number;
   readonly timeoutsMs: readonly number[];
   /**
-   * The writes that may carry an `Idempotency-Key`. Half of them do, and are repeated on other nodes until
-   * their outcome is known. `puts`: only those without a condition, which always create one revision.
+   * The writes that may carry an `Idempotency-Key`. Half of these writes carry one, and are retried on other
+   * nodes until their outcome is known. `puts`: only puts without a condition, which always create one
+   * revision.
    */
   readonly idempotent: 'none' | 'puts' | 'all';
   /** `node` is below `nodeCount`. Never rejects. */
@@ -116,7 +117,7 @@ export class HttpCaller {
         out = outcomeOf(write, result);
         break;
       }
-      // A later rejection says nothing about this attempt, so the outcome stays unknown.
+      // Even if a retry is rejected, this attempt may have been applied, so the outcome stays unknown.
       if (result === 'lost') out = { st: 'unknown' };
       if (!repeats || attempt === attemptsMax || !(await context.backOff())) break;
     }

@@ -51,7 +51,8 @@ export class HttpTransport {
     if (this.tls === undefined) return new Agent({ keepAlive: true });
     try {
       const { context } = await readCredentials(tlsOf(this.tls));
-      // The chain is verified. The host name is a proxy's, so it is not.
+      // The certificate chain is verified, but the host name is not, because the connection goes to a proxy's
+      // address.
       const checkServerIdentity = (): undefined => undefined;
       return new SecureAgent({ keepAlive: true, secureContext: context, checkServerIdentity });
     } catch (error) {
@@ -61,7 +62,10 @@ export class HttpTransport {
   }
 }
 
-/** `opened` is the socket event before which no byte of the request can have left. */
+/**
+ * Resolves with the response or the kind of failure. No byte of the request can have been sent before the
+ * socket event `opened`.
+ */
 function resultOf(request: ClientRequest, opened: 'connect' | 'secureConnect'): Promise<HttpResult> {
   return new Promise((resolve) => {
     let failure: 'unsent' | 'lost' = 'unsent';

@@ -1,6 +1,6 @@
-// The lease workload: repeatedly grants a lease, writes keys under it, renews it while reading the keys, then
-// revokes or abandons it. A read is reported as made under a live lease only if the lease was still alive
-// after the response.
+// The lease workload of a chaos run: repeatedly grants a lease, writes keys under it, renews it while reading
+// the keys, then revokes or abandons it. A read is reported as made under a live lease only if the lease was
+// still alive after the response.
 
 import { KvorumError, type CallOptions, type KvorumClient } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
