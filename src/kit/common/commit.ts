@@ -1,16 +1,22 @@
-// Retries a commit whose outcome is unknown. This is safe only for a commit with a compare that its own success
-// makes false, so that at most one copy is applied. This file has no Node imports.
+// Retries a commit whose outcome is unknown. This is safe only for a commit with a compare that its own
+// success makes false, so that it is applied at most once however often it is sent. This file has no Node
+// imports.
 
 import { errorCodes, KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/api.js';
 import { backoffMs } from './backoff.js';
 
-/** Far below the shortest `keepMs`, so that a retry still finds the record that the first copy wrote. */
+/**
+ * How long a commit is retried. It is far below the shortest `keepMs`, so that a retry still finds the record
+ * that the first attempt wrote.
+ */
 const retryMsMax = 60_000;
 
 export interface Sent<Response> {
   readonly response: Response;
-  /** An earlier copy may have been applied. If the compares failed, read the state to learn whether it was. */
+  /**
+   * An earlier attempt may have been applied. If the compares failed, read the state to learn whether it was.
+   */
   readonly isRepeat: boolean;
 }
 

@@ -1,4 +1,5 @@
-// A transaction scope that forwards every call to another one, which may differ from call to call.
+// A transaction scope (the `tx` that a handler receives) that forwards every call to another scope. The
+// target is looked up at each call, so it can change.
 
 import type { Entry } from '../../client/entry.js';
 import type { BytesLike } from '../../client/options.js';

@@ -1,4 +1,4 @@
-// The limits and defaults that all parts of the kit share.
+// The limits and defaults that all parts of `kvorum/kit` (event logs, tasks, services, migrations) share.
 
 export const kitLimits = {
   /** The size of a prefix, name, id or ordering key. */
@@ -7,7 +7,10 @@ export const kitLimits = {
   valueBytesMax: 512 * 1_024,
   /** A stored error message is cut to this length. */
   errorCharactersMax: 2_000,
-  /** A record must outlive the retries of the commit that wrote it, or a retry would be applied again. */
+  /**
+   * The shortest retention of a record. The record must outlive the retries of the commit that wrote it, or a
+   * retry would be applied again.
+   */
   keepMsMin: 600_000,
   keepMsDefault: 86_400_000,
   /** The longest delay of a timer. */

@@ -34,7 +34,7 @@ export type SpecInput<Spec extends ValueSpec> = SchemaInput<SchemaOf<Spec>>;
 /** What a handler or reader receives for a `ValueSpec`. */
 export type SpecValue<Spec extends ValueSpec> = SchemaValue<SchemaOf<Spec>>;
 
-/** `key` only names the value in error messages. */
+/** Encodes and decodes the values of one type. `key` only names the value in error messages. */
 export interface Format<Value = unknown> {
   /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
   encode(operation: string, key: string, value: unknown): Uint8Array;

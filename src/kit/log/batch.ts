@@ -22,7 +22,7 @@ const batchBytesMax = 1_024 * 1_024;
 
 export interface BatchWork {
   readonly kv: Kvorum;
-  /** Precedes an event's id in `ctx.id`. */
+  /** A handler's `ctx.id` is this prefix followed by the event's id. */
   readonly idPrefix: string;
   readonly timeoutMs: number;
   readonly flush: FollowOptions['flush'];
@@ -121,7 +121,8 @@ export class Batch {
         break;
       }
       const { operations, bytes, expectations } = control.size();
-      // An expectation does not see the writes of earlier handlers, so its event gets a commit of its own.
+      // A compare from `tx.expect()` does not see the writes of earlier handlers in the batch, so an event
+      // whose handler uses one gets a commit of its own.
       if (expectations > 0 && !isFirstHandler) {
         rollBack();
         this.#scopes.delete(this.#count);
@@ -146,7 +147,8 @@ export class Batch {
           tx,
           id,
           attempt,
-          // Node creates a signal on first use, at a cost that exceeds that of a typical handler.
+          // A getter, because Node creates the signal on first use, and that costs more than a typical
+          // handler.
           get signal() {
             return controller.signal;
           },

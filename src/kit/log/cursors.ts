@@ -31,7 +31,7 @@ export function cursorMove({ key, modRevision }: CursorState<unknown>, next: Cur
   return { compare: [{ key, modRevision }], success: [{ put: key, value: JSON.stringify(next) }] };
 }
 
-/** Returns false if the cursor had changed, possibly by an earlier copy of this write. */
+/** Returns false if the cursor had changed, possibly by an earlier attempt of this same write. */
 export async function writeCursor(
   kv: Kvorum,
   state: CursorState<unknown>,

@@ -72,8 +72,8 @@ export class EventReader {
   }
 
   /**
-   * Reads the events after `position` while the cursor is still before it. Returns `undefined` instead of failing,
-   * because `read` then reports the error.
+   * Prefetches the events after `position`, before the cursor has moved there. Returns `undefined` instead of
+   * failing, because the next `read` then reports the error.
    */
   async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PageAhead | undefined> {
     const { kv, keys } = this.#store;
@@ -119,7 +119,10 @@ export class EventReader {
     throw new KvorumError('COMPACTED', message, { details: { position, floor } });
   }
 
-  /** Fetches the data of appended events from their streams. */
+  /**
+   * Turns the log's entries into events. The entry of an event that was appended to a stream holds only a
+   * header, so its data is fetched from that stream.
+   */
   async #eventsOf(entries: readonly Entry[], revision: number, signal: AbortSignal): Promise<PageEvent[]> {
     const { kv, keys } = this.#store;
     const parsed = entries.map((entry) => ({ position: stampOf(entry.keyText), found: tryParse(entry) }));

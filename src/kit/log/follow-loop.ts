@@ -86,8 +86,8 @@ export class FollowLoop {
   }
 
   /**
-   * Counts in the cursor that a process has started at this position. This detects a crash loop, since a
-   * handler that kills its process cannot record an error.
+   * Increments the cursor's `starts`, the number of processes that have started at this position. This
+   * detects a crash loop, since a handler that kills its process cannot record an error.
    */
   async #start(state: CursorState, event: PageEvent): Promise<void> {
     const { kv, keys, keepMs } = this.#plan.store;

@@ -24,7 +24,7 @@ export class OpenFollower implements Follower {
   readonly #plan: FollowerPlan;
   readonly #key: string;
   readonly #errors: ErrorListeners;
-  /** Its reason is what `started` and `reached` fail with. */
+  /** Aborts when the follower stops permanently. `started` and `reached` fail with the abort reason. */
   readonly #stop = new AbortController();
   /** The pending `reached` calls. */
   readonly #waits = new Set<AbortController>();
@@ -160,8 +160,8 @@ export class OpenFollower implements Follower {
   }
 
   /**
-   * Creates the cursor, or adds this process's event types to it. A process without handlers for them then
-   * stops following, so that it cannot skip those events.
+   * Creates the cursor, or adds this process's event types to it. A process that has no handlers for the
+   * added types then stops following, so that it cannot skip those events.
    */
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;

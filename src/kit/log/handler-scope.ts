@@ -1,5 +1,5 @@
-// The `tx` of one handler call within a batch. The handlers of a batch share one transaction, so a handler that
-// has returned, thrown or timed out must not be able to add to it.
+// The transaction scope (`tx`) that one event handler call receives. The handlers of a batch of events share
+// one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import { invalid } from '../../client/arguments.js';
 import type { Entry } from '../../client/entry.js';
@@ -48,8 +48,8 @@ export class HandlerScope extends ForwardingScope {
   }
 
   /**
-   * A read that is still pending when the handler returns never settles. If it failed instead, nothing would
-   * catch the rejection, and the process would exit.
+   * Tracks a read. If the handler returns while the read is pending, the returned promise never settles. If
+   * it were rejected instead, nothing would catch the rejection, and the process would exit.
    */
   async #track<T>(start: () => Promise<T>): Promise<T> {
     const read = new Promise<T>((resolve) => resolve(start()));

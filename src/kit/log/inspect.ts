@@ -1,5 +1,5 @@
-// Lists the events and followers of a log without its schemas, for the command line and other tools. This file has
-// no Node imports.
+// Lists the events and the consumers (followers) of an event log without its schemas, for the command line
+// and other tools. This file has no Node imports.
 
 import type { Kvorum } from '../../client/api.js';
 import type { CallOptions } from '../../client/options.js';

@@ -11,9 +11,12 @@ export class LogKeys {
   readonly prefix: string;
   /** The key of the log's settings record (`About`). */
   readonly about: string;
-  /** Followed by a stamp: a published event, or only the header of an appended one. */
+  /**
+   * The prefix of the event keys, which end in the event's position. The value is a published event, or only
+   * the header of an event that was appended to a stream.
+   */
   readonly events: string;
-  /** Followed by a name and a slash: a follower's cursor, lock and tasks. */
+  /** The prefix of the consumers' (followers') keys. Each has its cursor, lock and tasks below `<name>/`. */
   readonly followers: string;
 
   constructor(prefix: string) {

@@ -37,11 +37,13 @@ async function keepTrimming(store: LogStore, logs: Map<string, boolean>): Promis
     try {
       let outcome = await trim(kv, keys);
       while (outcome === 'trimmed') outcome = await trim(kv, keys);
-      // A restore can remove `about` while publishers go on, and they check it only once.
+      // A restore can remove the settings key (`about`). Running publishers check that key only once and
+      // would not notice, so it is created again here.
       if (outcome === 'unconfigured') await store.create();
       if (outcome === 'empty' && logs.get(keys.prefix) === false) break;
     } catch (error) {
-      // A follower may lack write permission on the log, which leaves trimming to the publishers.
+      // A consumer may lack write permission on the log. It then stops, and leaves trimming to the
+      // publishers.
       if (KvorumError.is(error, 'DENIED')) break;
     }
   }
@@ -106,8 +108,9 @@ function timeOf(entry: Entry): number | undefined {
 }
 
 /**
- * Rewrites the key that trims compare, so that a trim fails if it listed the cursors before this follower's was
- * created. A follower without write permission on that key may fail with COMPACTED instead.
+ * Called for a new consumer (follower). Rewrites the settings key, which every trim compares, so that a trim
+ * fails if it listed the cursors before the new one was created. A follower without write permission on that
+ * key is not protected, and may later fail with COMPACTED.
  */
 export async function fenceTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
   try {

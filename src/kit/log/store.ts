@@ -13,7 +13,9 @@ export class LogStore {
   readonly keys: LogKeys;
   readonly formats: EventFormats;
   readonly keepMs: number | undefined;
-  /** The first registration attempts of this object's followers. */
+  /**
+   * The pending first attempts to register the consumers (followers) that were started through this object.
+   */
   readonly #registering = new Set<Promise<unknown>>();
   #writable: Promise<void> | undefined;
 
@@ -55,7 +57,8 @@ export class LogStore {
   writable(): Promise<unknown> {
     this.#writable ??= this.create().catch((error: unknown) => {
       this.#writable = undefined;
-      // Only the log's settings may have been written, not the caller's event.
+      // The caller's event has not been sent, so its outcome is `none` even if the write of the settings has
+      // an unknown outcome.
       if (!KvorumError.is(error) || error.outcome === 'none') throw error;
       throw new KvorumError(error.code, `cannot open the log ${this.keys.prefix}`, { cause: error });
     });

@@ -7,7 +7,10 @@ import { encodeEvent, parseEvent, streamVersionMax, streamVersionOf } from './la
 import type { LogStore } from './store.js';
 import type { ReadStreamOptions, Recorded } from './types.js';
 
-/** Keeps a transaction below its size limit even with the longest names. */
+/**
+ * The most events that one transaction erases. This keeps it below its size limit even with the longest
+ * names.
+ */
 const erasePageMax = 100;
 
 export function readStream(

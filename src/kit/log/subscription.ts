@@ -22,10 +22,13 @@ type InputHeader = EventHeader & { readonly position: string };
 
 type EventTask = OpenTask<never, unknown, LogEvent, unknown>;
 
-/** Starting a task is synchronous, so this limit is never reached. */
+/** The time limit for creating an event's task. That is synchronous, so the limit is never reached. */
 const startTimeoutMs = 60_000;
 
-/** `isKnown` says whether this process can handle a type. Other events wait for software that can. */
+/**
+ * Opens the task queue of the subscription `name`. `isKnown` says whether this process can handle an event
+ * type. Events of other types wait for a process that can.
+ */
 function taskOf(
   store: LogStore,
   name: string,

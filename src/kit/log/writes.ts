@@ -132,7 +132,8 @@ async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Prom
   const id = sent.ids.at(-1);
   const entry = await kv.get(keys.streamEvent(sent.stream, sent.version));
   if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
-  // After a restore, `createRevision` is above the stamp, so search backwards from it.
+  // An event's position starts with the revision of its commit. That is normally `createRevision`, but a
+  // restore renumbers the key to a higher revision, so search backwards from there.
   const range = { start: keys.events, end: keys.events + stampAfter(entry.createRevision), reverse: true };
   for await (const page of pagesOf(kv, range)) {
     const found = page.find((stored) => parseEvent(stored).header.id === id);

@@ -1,5 +1,6 @@
-// Applies one migration. Every commit is guarded by the lock, and compares the record or cursor that it writes, so
-// that a copy whose response was lost cannot be applied a second time.
+// Applies one migration of `migrate()`. Every commit is guarded by the migration lock, and compares the key
+// that it writes (the record of the applied migration, or the progress of `each`). A commit whose response
+// was lost therefore cannot be applied a second time.
 
 import { fromByteString, toByteString, toHex } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,5 +1,7 @@
-// A live view of a service's instances. A restore removes all leased keys at once although their processes still
-// run, so an instance that is missing from a resync stays for one more TTL, in which it can register again.
+// Implements `service.discover()`: keeps the instances of a service in memory, updated by a watch. A restore
+// removes all leased keys at once although their processes still run, and the watch then resends the current
+// state (a resync). An instance that is missing from a resync therefore stays listed for one more TTL, in
+// which it can register again.
 
 import type { Kvorum } from '../../client/api.js';
 import type { Entry } from '../../client/entry.js';
@@ -26,7 +28,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
   constructor(kv: Kvorum, prefix: string, entries: readonly Entry[], revision: number) {
     this.#kv = kv;
     this.#prefix = prefix;
-    // Otherwise all new clients would call the same instance first.
+    // Start the round-robin at a random index, or all new clients would call the same instance first.
     this.#next = Math.floor(kv.clock.random() * 2 ** 30);
     for (const entry of entries) this.#set(entry.keyText, entry);
     this.#publish();

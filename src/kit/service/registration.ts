@@ -1,4 +1,5 @@
-// Keeps one process's key under a lease, and withdraws it while the health check fails.
+// Implements `service.register()`: keeps the key of one service instance under a lease, and deletes the key
+// while the instance's health check fails.
 
 import type { Kvorum } from '../../client/api.js';
 import type { Registration } from '../../client/leases/types.js';

@@ -1,5 +1,6 @@
-// A claimed task: its state as the worker knows it, and every write that the worker makes for it. Each write
-// compares the `modRevision` of the claim, so of two runs of a task at most one commits.
+// A task that a worker has claimed: its state as the worker knows it, and every write that the worker makes
+// for it. The claim is the key run/<id>. Each write compares that key's `modRevision`, so of two runs of a
+// task at most one commits.
 
 import { isSameBytes, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -21,12 +22,18 @@ import {
 } from './records.js';
 import type { Queue } from './settings.js';
 
-/** A longer journal is deleted as a range. That costs a scan, but its keys might not fit into one transaction. */
+/**
+ * The most entries of a journal (a task's recorded steps) that are deleted key by key. A longer journal is
+ * deleted as a range, which costs a scan, because its keys might not fit into one transaction.
+ */
 const singleDeletesMax = 64;
 
 /** What a worker learns from the transaction that claims a task. */
 export interface Claimed {
-  /** Its `attempt` counts this claim; the other fields are as they were in the queue. */
+  /**
+   * The value of the task's key in run/. Its `attempt` counts this claim; the other fields are as they were
+   * in the ready queue.
+   */
   readonly ticket: Ticket & { readonly attempt: number };
   readonly record: Stored<TaskRecord>;
   /** The `modRevision` of its key in run/. */
@@ -150,7 +157,7 @@ export class Claim {
     await this.#leave(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
-  /** Returns the task to its lane without counting the attempt. */
+  /** Returns the task to the ready queue without counting the attempt. */
   async giveBack(): Promise<void> {
     await this.#leave([toReady(this.#queue.layout, this.#nextTicket(false))], false);
   }
@@ -191,7 +198,7 @@ export class Claim {
       ...this.#journalDeletes(),
     ];
     const plan = (): ReturnType<typeof planRelease> => this.#retrying(() => planRelease(kv, layout, ticket));
-    // A task that had to wait for its key probably has waiters of its own.
+    // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
     let release = ticket.waitedAt === undefined ? releaseUnwanted(layout, ticket) : await plan();
     for (;;) {
       const { compare, success, basis } = release;

@@ -1,6 +1,6 @@
-// Chooses ready tasks for a worker's free slots, and claims them. The queue of ready tasks is split into
-// lanes, which the workers divide among themselves to avoid races. That is only a preference: the claim's
-// transaction decides which worker gets a task.
+// Chooses and claims as many ready tasks as a worker has capacity (free slots) to run. The queue of ready
+// tasks is split into partitions (lanes), which the workers divide among themselves to avoid races. That is
+// only a preference: the claim's transaction decides which worker gets a task.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/transactions/types.js';
@@ -12,7 +12,10 @@ import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js'
 import type { Queue } from './settings.js';
 import type { Slots } from './slots.js';
 
-/** How long a worker's own lanes must be empty before it takes from others, whose owners usually are faster. */
+/**
+ * How long a worker's own lanes must be empty before it takes tasks from other lanes. The owners of those
+ * lanes usually claim the tasks sooner.
+ */
 const stealDelayMs = 50;
 /** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
 const surveyIntervalMs = 1_000;
@@ -25,7 +28,10 @@ export interface ClaimerHost {
   readonly slots: Slots;
   readonly report: (error: unknown) => void;
   readonly onClaimed: (claimed: Claimed, isAlone: boolean) => void;
-  /** Ends the worker's session, which returns any claim that the worker does not know of. */
+  /**
+   * Ends the worker's session (its lease). That requeues any task that the worker has claimed without knowing
+   * it.
+   */
   readonly fail: (error: unknown) => void;
 }
 
@@ -138,14 +144,18 @@ export class Claimer {
     }
   }
 
-  /** Claims the entry if it is still in its lane. If its ordering key is taken, it waits for the key instead. */
+  /**
+   * Builds the step that claims a task if it is still in its lane. If another task holds its ordering key,
+   * the step parks the task instead: it moves it to the wait queue of that key.
+   */
   #stepOf({ key, ticket }: Queued): Step {
     const { queue, workerId } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
     const claim = [
       { get: layout.records + ticket.id },
-      // A cancellation ends a ready task directly, unless the task has run before or holds its ordering key.
+      // Cancelling a ready task normally ends it at once. A cancellation request can be pending only if the
+      // task has run before or holds its ordering key, so only then is it read.
       ...(ticket.isResumed === true || ticket.holdsKey === true ? [{ get: layout.cancels + ticket.id }] : []),
       { delete: key },
       {

@@ -34,7 +34,7 @@ export class Execution {
   readonly #calls: Calls;
   readonly #id: string;
   #run: Run | undefined;
-  /** The steps to confirm or undo, if a run of the handler has shown all of them. */
+  /** The steps to confirm or undo, if a run of the handler has reached all of them. */
   #steps: readonly Reached[] | undefined;
   #isStopping = false;
 
@@ -97,7 +97,8 @@ export class Execution {
       );
       if (steps.reached.length === 0) {
         const succeeded = claim.succeed(result, draft);
-        // After a conflict the handler runs again, and handing over an ordering key may take a read first.
+        // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
+        // again, and handing over an ordering key may take a read first.
         if (!canConflict && claim.ticket.key === undefined) this.#calls.finish();
         return succeeded;
       }
@@ -110,7 +111,8 @@ export class Execution {
       await run.untilCommitted(this.#id, (tx) => this.#callHandler(tx, run, steps), commit);
       return claim.record.decision !== undefined;
     } catch (error) {
-      // An earlier attempt may have got one step further than a handler that threw between steps.
+      // Keep the steps that this run reached only if they are all that may need an undo. If the handler threw
+      // between steps, an earlier attempt may have started one more step.
       const hasNoNextStep = run.failure === undefined && claim.ticket.isResumed !== true;
       run.abort(error);
       await steps.close();
@@ -170,7 +172,8 @@ export class Execution {
     const { attempts } = this.#host.queue;
     if (await this.#deferIfNewer()) return;
     if (claim.ticket.isOrphan === true && claim.attempt > attempts) {
-      // An undo that kills its process must not do so without a pause.
+      // The worker died during the last attempt. Back off, so that an undo that kills its process does not
+      // cause a tight crash loop.
       return claim.delay(this.#backoffMs(), this.#exhaustion(), { isCounted: false, isStuck: true });
     }
     const kind = claim.record.decision ?? 'undo';
@@ -256,7 +259,7 @@ export class Execution {
     return true;
   }
 
-  /** The error of a task whose last attempt ended without one. */
+  /** The error to record for a task that has no attempts left, and whose last attempt recorded no error. */
   #exhaustion(): ErrorRecord {
     const { deaths = 0, attempt } = this.claim.ticket;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;

@@ -117,7 +117,8 @@ export class Lanes {
       throw error;
     });
     lane.mayHaveMore ||= entries.length === pageSize;
-    // A foreign key may sort after stamps that are still to come, so the cursor stops at the last real entry.
+    // A key that is not a task may sort after the keys of future tasks. The read position therefore stops at
+    // the last valid entry, so that those tasks are not skipped.
     let last = entries.length === pageSize ? entries.at(-1)?.keyText : undefined;
     for (const entry of entries) {
       const key = entry.keyText;
@@ -132,7 +133,10 @@ export class Lanes {
   }
 }
 
-/** One step of merging buffers by stamp: advances the head that has the oldest entry, and returns that entry. */
+/**
+ * One step of merging the lanes' buffers in commit order (by `stamp`). Returns the oldest next entry of any
+ * buffer, and advances that buffer's index `at`.
+ */
 function takeOldest(
   heads: readonly { readonly buffer: readonly Queued[]; at: number }[],
 ): Queued | undefined {

@@ -37,7 +37,10 @@ export const timeMsMax = 16 ** timeDigits - 1;
 
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
 
-/** The smallest stamp of a revision. */
+/**
+ * The smallest stamp of a revision. A stamp is the suffix of a sequential key (`putStamped`), and starts with
+ * the revision of the commit.
+ */
 export function firstStampOf(revision: number): string {
   return hex(revision, stampDigits - 4).padEnd(stampDigits, '0');
 }
@@ -89,7 +92,10 @@ export class Layout {
     return `${this.ready}${hex(index, 1)}/`;
   }
 
-  /** All tasks with one ordering key share a lane, which keeps them in order. */
+  /**
+   * The ready queue is split into partitions (lanes). All tasks with one ordering key share a lane, which
+   * keeps them in order.
+   */
   laneOf({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
     return this.lane(new Hash64().text(key ?? id).lowWord() & (laneCount - 1));
   }

@@ -51,8 +51,9 @@ export async function locate(kv: TaskReader, layout: Layout, id: string): Promis
 }
 
 /**
- * Where to search for a task under a stamped key, most likely first. A task that has not moved since its record
- * was written has that revision in its stamp, unless a restore has renumbered the record.
+ * The key ranges in which to search for a ready or waiting task, most likely first. Such a task's key does
+ * not contain its id, but the revision that wrote the key. If the task has not changed state since its record
+ * was written, that is the record's `revision`, unless a restore has renumbered the record.
  */
 function spansOf(
   layout: Layout,

@@ -15,7 +15,9 @@ import {
   type Ticket,
 } from './records.js';
 
-/** A transaction may have 64 nested ones. Batches of moves use one for each task. */
+/**
+ * The most tasks that one transaction moves. Each takes a nested transaction, and the limit for those is 64.
+ */
 export const batchMax = 63;
 
 export interface Move {
@@ -65,7 +67,7 @@ export interface Release extends Move {
   readonly basis: string;
 }
 
-/** Releases the ticket's ordering key without a read, on the assumption that no task waits for it. */
+/** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
 export function releaseUnwanted(layout: Layout, { key, holdsKey }: Ticket): Release {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], basis: '' };
   const counter = layout.keys + key;
@@ -85,7 +87,8 @@ export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticke
   });
   const waiter = results[1]?.entries?.[0];
   if (waiter === undefined) {
-    // In a queue that was copied to a store with lower revisions, later waiters have smaller stamps.
+    // The search starts at this task's own former position among the waiters. If the queue was copied to a
+    // store with lower revisions, later waiters sort before that position, so search again from the start.
     if (waitedAt !== '' && results[0]?.entry?.text() !== '1') {
       return planRelease(kv, layout, { ...ticket, waitedAt: undefined });
     }

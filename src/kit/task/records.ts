@@ -5,15 +5,18 @@ import { KvorumError } from '../../base/errors.js';
 import type { ErrorRecord } from '../common/errors.js';
 
 /**
- * The value of the key that holds an unfinished task in its current state. It is copied to the next key when
- * the state changes.
+ * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
+ * next key when the state changes.
  */
 export interface Ticket {
   readonly id: string;
   readonly key?: string | undefined;
   /** The task holds its ordering key, from its first claim until it ends. */
   readonly holdsKey?: boolean | undefined;
-  /** The stamp under which it waited for its key. Later waiters have greater stamps. */
+  /**
+   * The sequential suffix (stamp) of the key under which the task waited for its ordering key. Later waiters
+   * have greater stamps.
+   */
   readonly waitedAt?: string | undefined;
   /** The claims that count as attempts. */
   readonly attempt?: number | undefined;
@@ -30,7 +33,10 @@ export interface Ticket {
 
 export type Outcome = 'succeeded' | 'cancelled' | 'discarded' | 'dead';
 
-/** The payload is the input; after success it is the result, and after the other ends it is empty. */
+/**
+ * The header of a task's record. The payload that follows it is the input; after success it is the result,
+ * and after a cancel or discard it is empty.
+ */
 export interface TaskRecord {
   /** The fingerprint of the input. */
   readonly hash: string;

@@ -10,7 +10,10 @@ import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import type { Queue } from './settings.js';
 
-/** Counts the calls of user code that have not returned. They keep the task's slot taken. */
+/**
+ * Counts the calls of user code that have not returned. While there are any, the task counts against the
+ * worker's `parallel` limit.
+ */
 export interface Calls {
   begin(): void;
   end(): void;

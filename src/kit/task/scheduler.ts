@@ -8,7 +8,7 @@ import { batchMax } from './moves.js';
 import { parseTicket } from './records.js';
 import type { Queue } from './settings.js';
 
-/** Limits how late a task is if the wall clock jumps forward. */
+/** The longest wait between two checks. It limits how late a task is if the wall clock jumps forward. */
 const waitMsMax = 10_000;
 
 export class Scheduler {
@@ -31,7 +31,7 @@ export class Scheduler {
     const fromMs = this.#earliestMs;
     const nowMs = this.#queue.kv.clock.wallMs();
     if (fromMs > nowMs) return Math.min(fromMs - nowMs, waitMsMax);
-    // Keys that are added during the move lower it again.
+    // Reset it before the await, so that `noteAdded` can lower it for keys that are added meanwhile.
     this.#earliestMs = Infinity;
     let nextMs = fromMs;
     try {
@@ -64,7 +64,8 @@ export class Scheduler {
     try {
       return layout.laneOf(parseTicket(entry));
     } catch {
-      // It must not block the entries after it. Workers report it when they read the lane.
+      // An entry that cannot be parsed must not block those after it, so it goes to the first partition
+      // (lane) of the ready queue. Workers report it when they read that lane.
       return layout.lane(0);
     }
   }

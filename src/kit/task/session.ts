@@ -38,7 +38,10 @@ export class Session {
   readonly #ending = new AbortController();
   /** Aborts when claims may no longer retry their writes. */
   readonly #ended = new AbortController();
-  /** The first worker by id moves delayed tasks and sweeps. Two at once would only waste work. */
+  /**
+   * Whether this worker has the lowest id. Only that worker makes delayed tasks ready and deletes expired
+   * records, since two at once would only waste work.
+   */
   #isFirst = false;
   #needsRecovery = false;
   /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */

@@ -12,7 +12,8 @@ export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): 
   const newest = allLanes.map((index) => {
     const lane = layout.lane(index);
     const start = lane + firstStampOf(before.revision + 1);
-    // A stamp starts with a zero, because a revision has at most 53 bits.
+    // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
+    // because it starts with a revision, which has at most 53 bits.
     return { range: { start, end: endOf(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
   });
   const { results, revision } = await kv.txn({ success: newest }, { signal });

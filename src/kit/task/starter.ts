@@ -25,7 +25,7 @@ export interface NewTask {
   readonly hash: string;
 }
 
-/** The starts in one transaction. They read concurrently, and write in the order of the calls. */
+/** For each transaction, the tasks that it starts. The calls read concurrently, but write in call order. */
 const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; last: Promise<unknown> }>();
 
 export class Starter {
@@ -98,7 +98,10 @@ export class Starter {
     }
   }
 
-  /** Returns the key in x/ if the record has expired. Throws CONFLICT if it is live and has other input. */
+  /**
+   * If the record has expired, returns the task's key in the index of ended tasks. Throws CONFLICT if the
+   * record is live and has other input.
+   */
   #expiredKeyOf({ id, hash }: NewTask, existing: Entry): string | undefined {
     const { kv, layout, keepMs } = this.#queue;
     const { header } = parseRecord(existing);

@@ -68,7 +68,7 @@ export class Sweeper {
     }
     const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
     if (nextMs <= expiredAtMs) return 0;
-    // A record that is written from now on expires after `keepMs` at the earliest.
+    // Wait at most `keepMs`, because a record that is written from now on can expire that soon.
     return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs);
   }
 }
