@@ -73,8 +73,8 @@ export function commitThrough(state: RaftState, index: LogIndex): void {
 
 /**
  * Responds to a stale leader, so that it learns the current term and steps down. The response says nothing
- * about the log: if the sender has since won this term, it would mistake that for a response to a current
- * request.
+ * about the log: if the sender has since won this term, it would mistake such information for a response to
+ * one of its current requests.
  */
 export function rejectStaleAppend(state: RaftState, to: NodeId): void {
   // 1. "Reply false if term < currentTerm".

@@ -1,5 +1,5 @@
-// Tracks the entries handed to the state machine and applied by it. `raft/apply.ts` decides what to hand over
-// and when.
+// The Raft core's record of which entries were handed to the state machine, and which of them it has applied.
+// `raft/apply.ts` decides what to hand over and when.
 
 import type { Millis } from '../base/env.js';
 import { ByteWindow } from './byte-window.js';

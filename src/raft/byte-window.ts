@@ -5,7 +5,10 @@
 import { assert } from '../base/assert.js';
 import type { LogIndex } from './types.js';
 
-/** Released slots tolerated before the arrays are compacted, which makes a release amortized O(1). */
+/**
+ * How many released batches may stay at the front of the arrays before the arrays are compacted. This slack
+ * makes a release amortized O(1).
+ */
 const slackMax = 64;
 
 export class ByteWindow {

@@ -72,7 +72,7 @@ export const raftSettings = {
     unit: 'bytes',
     words: 'size of one AppendEntries message; a single entry may exceed it',
   },
-  /** The maximum is the most that a peer accepts. */
+  /** The maximum is the most entries that a peer accepts in one message. */
   appendEntriesMax: {
     default: 512,
     min: 1,

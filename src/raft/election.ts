@@ -28,7 +28,8 @@ import type { LogIndex, NodeId, Term } from './types.js';
 export function electionTimeout(state: RaftState, role: Follower | PreCandidate | Candidate): void {
   if (state.now < role.electionDeadlineMs) return;
   if (!canCampaign(state)) {
-    // A learner, or a member that is catching up, only forgets its silent leader.
+    // A member that may not campaign (a learner, or one that is recovering lost log entries) only forgets its
+    // silent leader.
     becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = newElectionDeadlineMs(state);
     return;
   }
@@ -166,9 +167,9 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   // "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
   // grant vote".
   const isFree = !isBound && (state.votedFor === undefined || state.votedFor === message.from);
-  // A member that is catching up cannot compare logs: it would not notice that the candidate lacks a
-  // committed entry which the member itself acknowledged and lost ("the voter denies its vote if its own log
-  // is more up-to-date", §3.6.1).
+  // A member that is catching up after corruption cannot compare logs: it would not notice that the candidate
+  // lacks a committed entry which the member itself acknowledged and lost ("the voter denies its vote if its
+  // own log is more up-to-date", §3.6.1).
   const voteGranted =
     isFree && !state.isCatchingUp && isUpToDate(state, message.lastLogIndex, message.lastLogTerm);
   const result = {

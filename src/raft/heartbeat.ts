@@ -20,7 +20,10 @@ import type { Leader, RaftState } from './state.js';
 import { continueTransfer, isTransferLate, startTransfer } from './transfer.js';
 import type { NodeId } from './types.js';
 
-/** The minimum time that a read round waits for its first quorum before it includes the other peers. */
+/**
+ * A read round is first sent only to the fastest quorum. This is the minimum wait for their responses before
+ * the round is also sent to the other peers.
+ */
 const widenRoundMsMin = 2;
 
 /**

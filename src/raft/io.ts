@@ -1,5 +1,5 @@
-// The contract of the Raft core: a synchronous `step(input) → output`. For each output the driving loop must,
-// in order:
+// The contract of the Raft core (the Raft algorithm without any IO): a synchronous `step(input) → output`.
+// For each output the driving loop must, in order:
 // 1. Persist `hardState`, `truncateSuffix` and `entries` in one atomic WAL write. `messages` may be sent
 //    immediately.
 // 2. Once that is durable, send `messagesAfterPersist` and then feed back `persist` as a `persisted` input.
@@ -31,8 +31,8 @@ export type Input = Timed &
     /** New entries from this node's clients. The result is `proposal` in the same output. */
     | { readonly kind: 'propose'; readonly proposals: readonly Proposal[] }
     /**
-     * A WAL write is durable. The fields are its `persist`, unchanged; the term identifies a completion for
-     * an older log.
+     * A WAL write is durable. The fields are the `persist` of the output that requested the write, unchanged.
+     * The term identifies a completion that belongs to an older log.
      */
     | { readonly kind: 'persisted'; readonly term: Term; readonly index: LogIndex; readonly sequence: number }
     /**

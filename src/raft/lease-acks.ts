@@ -1,6 +1,7 @@
-// Tracks when a follower's lease promise starts. It counts from when the heartbeat was sent, never from when
-// the response arrived ("start + election timeout / clock drift bound", dissertation §6.4.1). Only one
-// heartbeat is tracked at a time, so the state has constant size.
+// Tracks, on the leader, when a follower's lease promise starts (its promise not to help elect another
+// leader; see lease.ts). The promise counts from when the heartbeat was sent, never from when the response
+// arrived ("start + election timeout / clock drift bound", dissertation §6.4.1). Only one heartbeat is
+// tracked at a time, so the state has constant size.
 
 export class LeaseAcks {
   /**

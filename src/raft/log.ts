@@ -6,7 +6,10 @@
 import { assert } from '../base/assert.js';
 import type { LogEntry, LogIndex, RecoveredLog, Term, TermRun } from './types.js';
 
-/** Evicted slots tolerated before the cache array is compacted, which makes eviction amortized O(1). */
+/**
+ * How many evicted entries may leave a gap at the front of the cache array before the array is compacted.
+ * This slack makes eviction amortized O(1).
+ */
 const slackMax = 1_024;
 
 export class Log {
@@ -167,7 +170,8 @@ export class Log {
   }
 
   /**
-   * Marks the log durable through `index`. Precondition: it was not truncated below `index` since that write.
+   * Marks the log durable through `index`. Precondition: the log was not truncated below `index` after the
+   * WAL write that has now completed was issued.
    */
   markDurable(index: LogIndex): void {
     assert(index <= this.last, () => `index ${index} cannot be durable in a log that ends at ${this.last}`);

@@ -139,8 +139,8 @@ export class Progress {
       this.inFlight.releaseThrough(matchIndex);
     }
     // Replication resumes, even from mode `snapshot`, if the response confirms at least the known match and
-    // the log still continues from there. A lower index responds to an older request, so the match point is
-    // still unknown or still truncated.
+    // the log still continues from there. A response with a lower index belongs to an older request, so the
+    // match point is still unknown or still truncated.
     const confirmsMatch = matchIndex >= this.match && matchIndex >= this.log.baseIndex;
     if (this.currentMode !== 'replicate' && confirmsMatch) this.becomeReplicate();
     return isNew;

@@ -87,8 +87,8 @@ export interface PeerProgress {
 }
 
 /**
- * The cache size kept for entries that no known consumer needs. If this member is elected, it can send those
- * entries to slightly lagging followers without reading the disk.
+ * The cache size limit for entries that neither the state machine nor a known follower still needs. If this
+ * member is elected, it can send those entries to slightly lagging followers without reading the disk.
  */
 const consumedBytesMax = 2 * 1_048_576;
 

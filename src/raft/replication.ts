@@ -81,8 +81,8 @@ export function handleAppendEntriesResult(
 
 /**
  * Handles a log mismatch by backing up by terms in both logs. The follower's hint is the end of one of its
- * terms, and it cannot have this log's entries of higher terms up to there. One round trip therefore skips a
- * whole term (§5.3).
+ * terms. Up to that index the follower has no entry of a higher term, so the leader skips its own entries of
+ * higher terms. One round trip therefore skips a whole term (§5.3).
  */
 function handleRejection(
   state: RaftState,
@@ -148,8 +148,8 @@ export function receiveEntriesToSend(
     bytes += entry.payload.length;
     count++;
   }
-  // The window was checked before the read. One large entry may exceed it, as it may when nothing is in
-  // flight.
+  // The in-flight window was checked before the disk read. One large entry may exceed the window, just as one
+  // may when nothing is in flight.
   transmit(state, progress, entries.slice(0, count));
   progress.sent(firstIndex + count - 1, bytes);
 }

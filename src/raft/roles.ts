@@ -126,8 +126,8 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
 }
 
 /**
- * Whether this member may campaign. It must not while catching up: its log may lack entries that it
- * acknowledged, and as leader it would overwrite them on the others.
+ * Whether this member may campaign. It must not while it is catching up after corruption: its log may lack
+ * entries that it acknowledged, and as leader it would overwrite those entries on the other members.
  */
 export function canCampaign(state: RaftState): boolean {
   return state.configurations.isVoterInAny(state.nodeId) && !state.isCatchingUp;

@@ -13,7 +13,10 @@ import { canCampaign, diskAllowanceMs } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogIndex, NodeId } from './types.js';
 
-/** A voter that missed this many heartbeats is chosen last. */
+/**
+ * A voter that has been silent for this many heartbeat intervals is the last choice as the target of a
+ * transfer.
+ */
 const silentHeartbeats = 3;
 
 /**

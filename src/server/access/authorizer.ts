@@ -1,5 +1,6 @@
-// Authorizes requests by the newest table that this node has applied, and reports decisions to the observer.
-// It is synchronous and does not know whether that table is current (see confirmations.ts).
+// Access control: authorizes requests against the access table (users, roles and tokens) as this node has
+// applied it, and reports decisions to the `AccessObserver`. The authorizer is synchronous and does not know
+// whether that table is current (see confirmations.ts).
 
 import type { Clock } from '../../base/env.js';
 import { userNameOf, type AccessView } from '../../kv/access/model.js';
@@ -39,9 +40,12 @@ export interface AccessDecision extends Requester {
  */
 export interface AccessObserver {
   (decision: AccessDecision): void;
-  /** It needs no decision with the outcome `allowed`, which saves work on every request. */
+  /** The observer needs no decisions with the outcome `allowed`, which saves work on every request. */
   readonly ignoresAllowed?: boolean;
-  /** It needs no applied write, except access changes and those with the code `DENIED`. */
+  /**
+   * The observer needs no decisions with the outcome `applied`, except for access changes and for writes with
+   * the code `DENIED`.
+   */
   readonly ignoresWrites?: boolean;
 }
 
@@ -55,7 +59,7 @@ export class Authorizer {
   readonly table: AuthorizerOptions['table'];
   readonly observe: AccessObserver | undefined;
   private readonly wallMs: () => number;
-  /** The stamps of the current access revision, which all writes share. */
+  /** The two results of `stampOf` for the current access revision, cached so that all writes share them. */
   private stamps: readonly [user: Authorization, root: Authorization] | undefined;
 
   constructor({ table, clock, observe }: AuthorizerOptions) {
@@ -80,7 +84,10 @@ export class Authorizer {
     return permissions === undefined ? unknownUser(principal) : missingRight(permissions, rights);
   }
 
-  /** The stamp for a write that was just authorized; `undefined` while access control is off. */
+  /**
+   * The stamp that a just-authorized write carries into the log: the access revision at which it was
+   * authorized, and whether its user is root. `undefined` while access control is off.
+   */
   stampOf(principal: Principal): Authorization | undefined {
     const { isEnabled, accessRevision } = this.table.state;
     if (!isEnabled) return undefined;
@@ -93,7 +100,10 @@ export class Authorizer {
     return this.stamps[this.table.permissions.of(principal.name)?.isRoot === true ? 1 : 0];
   }
 
-  /** The counterpart for reads of the rules in kv/operations/lease-access.ts. */
+  /**
+   * Whether the principal may see a lease or its keys. This is the read-side counterpart of the rules in
+   * kv/operations/lease-access.ts.
+   */
   maySee(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
     const name = principal === anonymous ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUse(owner, name);

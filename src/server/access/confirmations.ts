@@ -1,6 +1,7 @@
-// Tracks whether this node's access table is up to date. A request is denied only after a ReadIndex round,
-// because the missing right or token may have just been created. Stale reads and open streams stay authorized
-// only while such rounds keep succeeding, because a partitioned node would never learn of a revocation.
+// Tracks whether this node's access table (users, roles and tokens) is up to date. A successful ReadIndex
+// round confirms the table. A request is denied only after such a round, because the missing right or token
+// may have just been created. Stale reads and open streams stay authorized only while such rounds keep
+// succeeding, because a partitioned node would never learn of a revocation.
 
 import type { Clock, Millis, NodeTimers } from '../../base/env.js';
 import type { ReadBarrier } from '../replica/read-barrier.js';
@@ -47,8 +48,9 @@ export class Confirmations {
   }
 
   /**
-   * Calls `done` once, never before this returns: after a round, or without a confirmation after `timeoutMs`,
-   * when too many requests wait, or when the replica halts. `bytes` is the memory that `done` holds.
+   * Calls `done` exactly once, and never synchronously. `done` gets true after a ReadIndex round. It gets
+   * false after `timeoutMs`, when too many requests wait, or when the replica halts. `bytes` is the memory
+   * that `done` holds.
    */
   await(timeoutMs: Millis, bytes: number, done: Confirmed): void {
     const { clock, timers, readBarrier } = this.options;
@@ -91,7 +93,8 @@ export class Confirmations {
     if (!this.waiters.delete(waiter)) return;
     this.waitingBytes -= waiter.bytes;
     waiter.cancel();
-    // A round is confirmed during a step of the Raft core, and `done` may need to step it again.
+    // A round is confirmed during a step of the Raft core, and `done` may need to step the core again, so the
+    // call is deferred.
     this.options.timers.atTickEnd(() => waiter.done(isConfirmed && !this.isHalted));
   }
 }

@@ -155,7 +155,8 @@ export class AccessGate implements AccessChecks {
     this.confirmations.tick(this.isEnabled);
     this.updateMarker();
     if (!table.state.isEnabled) this.openUntilMs = nowMs;
-    // The first round after `enable` needs time too.
+    // The first ReadIndex round after `enable` needs time too, so streams get one confirmation window before
+    // they are ended.
     const isOverdue = nowMs - this.openUntilMs > this.confirmations.windowMs;
     if (isOverdue && !this.confirmations.isFresh) this.streams.endUnconfirmed();
     if (table.tokens.size === 0 || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
@@ -169,8 +170,9 @@ export class AccessGate implements AccessChecks {
   }
 
   /**
-   * The table is open, but may predate `enable`: the node is replaying the log after a restart, a repair or a
-   * join. Nothing is served until a ReadIndex round shows that access control was really disabled.
+   * Whether the table says that access control is off while the marker on disk says that it was on. The table
+   * may then predate `enable`: the node is replaying the log after a restart, a repair or a join. Nothing is
+   * served until a ReadIndex round shows that access control was really disabled.
    */
   private get isUndecided(): boolean {
     const { marker, table } = this.options;
@@ -204,14 +206,18 @@ export class AccessGate implements AccessChecks {
       const write = command && { command, authorization: authorizer.stampOf(caller.principal) };
       this.options.serve(caller, frame, write);
     } else if (refusal.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
-      // No key is empty, so the probe reads as absent.
+      // A client without the right to the probe key must still be able to connect. The empty key is read
+      // instead: it never exists, so the response is "absent".
       this.options.serve(caller, { ...frame, key: '' }, undefined);
     } else {
       this.deny(caller, frame, rights, refusal);
     }
   }
 
-  /** A linearizable read brings its own round, and is authorized again after it. */
+  /**
+   * Whether the table must be confirmed before this read is served. A linearizable read needs no separate
+   * confirmation: it runs its own ReadIndex round, and is authorized again afterwards.
+   */
   private isTooStaleFor(frame: RequestFrame): boolean {
     if (!('consistency' in frame)) return false;
     const { kind } = frame.consistency;
@@ -238,13 +244,19 @@ export class AccessGate implements AccessChecks {
     caller.respond(errorResponse(requestId, 'DENIED', refusal.message));
   }
 
-  /** A client whose token has just expired then retries with a fresh one, instead of failing the request. */
+  /**
+   * Closes the connections that use the principal's token if the token is no longer valid. A client whose
+   * token has just expired then retries with a fresh one, instead of failing the request.
+   */
   private closeConnectionsOf({ tokenId }: Principal): void {
     if (tokenId !== undefined) this.tokens.review(tokenId);
   }
 }
 
-/** Unlike writes, these requests carry no stamp, so nothing checks them again when they are applied. */
+/**
+ * Whether the request changes the membership or the format level. Unlike writes, these requests do not record
+ * the access revision at which they were authorized, so nothing checks them again when they are applied.
+ */
 function changesCluster({ kind }: RequestFrame): boolean {
   return kind === 'changeMember' || kind === 'raiseFormat';
 }

@@ -14,9 +14,12 @@ import { UserSlots } from './user-limits.js';
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
   readonly confirmations: Confirmations;
-  /** Whether keys may be served only by a table that was confirmed recently. */
+  /**
+   * Whether keys may be served only if a recent ReadIndex round has confirmed that the access table is
+   * current.
+   */
   needsFreshTable(): boolean;
-  /** Whether the table can decide nothing before a confirmation. */
+  /** Whether the access table may be too old to decide anything until a ReadIndex round confirms it. */
   isUndecided(): boolean;
 }
 
@@ -37,7 +40,10 @@ export class GuardedStreams {
     this.slots = new UserSlots('streams', () => options.authorizer.table);
   }
 
-  /** Throws for a malformed stream, at its user's limit, and as its topic does. A refusal ends the stream later. */
+  /**
+   * Throws if the stream is malformed, if its user has reached the stream limit, or if the topic's own `open`
+   * throws. A missing right does not throw: it ends the stream later.
+   */
   open(opening: StreamOpening): StreamSource {
     const stream: Guarded = { ...opening, source: undefined, rights: undefined };
     const freeSlot = this.slots.take(stream.caller.principal);

@@ -4,7 +4,7 @@
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
-/** Failures in a row that cause no delay. Each further one doubles it. */
+/** The number of consecutive failures that cause no delay. Each further failure doubles the delay. */
 const freeFailures = 4;
 const delayMsMin = 1_000;
 const delayMsMax = 60_000;

@@ -63,7 +63,7 @@ export class Logins {
     const deadlineMs = this.replica.context.env.clock.nowMs() + frame.timeoutMs;
     const login = { caller, frame, address, deadlineMs };
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
-    // The round makes sure that a new password, and a new format level, are applied here.
+    // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
     this.gate.confirmations.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
       const error = isConfirmed
         ? this.rejectionOf(login)
@@ -98,7 +98,10 @@ export class Logins {
     caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: text, expiresMs: token.expiresMs });
   }
 
-  /** A proposed token may still be added. It is never shown, and expires. */
+  /**
+   * Fails the pending logins. A token that was already proposed may still be committed, but no client ever
+   * receives it, and it expires.
+   */
   leadershipEnded(): void {
     const logins = [...this.waiting.splice(0), ...this.proposed.values()];
     this.proposed.clear();

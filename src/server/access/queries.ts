@@ -15,7 +15,10 @@ import type { Rights } from './rights.js';
 
 type Table = AuthorizerOptions['table'];
 
-/** The bytes that each encoded value counts for. A page then also stays within the limit on values. */
+/**
+ * The size that each encoded value is assumed to add to a page. With this estimate, a page within the byte
+ * limit also stays within the wire limit on the number of values.
+ */
 const valueBytes = 32;
 
 export function accessResponse(

@@ -5,7 +5,10 @@ import type { Millis } from '../../base/env.js';
 import type { PrincipalName } from '../../kv/commands.js';
 import type { CallerSummary } from '../../wire/clients/access.js';
 
-/** Twice the limit on users. At the limit the earliest principal is forgotten until it calls again. */
+/**
+ * The most principals that are remembered: twice the limit on users. Beyond it, the principal that was
+ * recorded first is forgotten until it calls again.
+ */
 const principalsMax = 20_000;
 
 export class RecentCallers {

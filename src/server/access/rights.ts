@@ -72,7 +72,7 @@ export function rightsOf(request: AccessRequest): Rights {
     case 'raiseFormat':
     case 'changeMember':
       return { operation, privilege: 'operate', keys: noKeys };
-    // These carry their own proof.
+    // These carry their own credential: a join token or a password.
     case 'join':
     case 'login':
       return { operation, privilege: 'anyone', keys: noKeys };
@@ -87,7 +87,7 @@ function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
     return { operation, privilege: 'user', keys };
   }
   if (operation === backupTopic) return { operation, privilege: 'backup', keys: noKeys };
-  // A topic is any text, so one without a rule is closed to all but root.
+  // A topic can be any string, so a topic without a rule of its own requires root.
   return { operation, privilege: operation === scrubTopic ? 'operate' : 'root', keys: noKeys };
 }
 

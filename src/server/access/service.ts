@@ -69,7 +69,9 @@ export class AccessService {
     });
   }
 
-  /** See `Tokens.hold`. It ends with the replica, as the holder's connections and streams do. */
+  /**
+   * See `Tokens.hold`. The registration ends with the replica, as do the holder's connections and streams.
+   */
   hold(principal: Principal, ended: () => void): () => void {
     return this.gate()?.tokens.hold(principal, ended) ?? (() => undefined);
   }

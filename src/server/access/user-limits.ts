@@ -16,7 +16,10 @@ type TableSource = () => AuthorizerOptions['table'] | undefined;
 export class UserSlots {
   private readonly limit: 'connections' | 'streams';
   private readonly table: TableSource;
-  /** It has no zeros, so the node's own limits bound its size. */
+  /**
+   * The count per user name. Zero counts are deleted, so the node's own connection and stream limits bound
+   * the size of the map.
+   */
   private readonly counts = new Map<string | undefined, number>();
 
   constructor(limit: 'connections' | 'streams', table: TableSource) {
@@ -108,7 +111,10 @@ function errorOf(user: User, { requests, bytes }: Allowance, isWrite: boolean): 
   return isWrite && bytes <= 0 ? limitError(user, 'writeBytesPerSecond', 'slow down') : undefined;
 }
 
-/** A busy user must not lose its leases, or leave sessions open. */
+/**
+ * Whether the request is exempt from rate limits. A user at its limit must still be able to renew its leases
+ * and close its sessions.
+ */
 function isExempt(frame: RequestFrame): boolean {
   // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
   if (frame.kind === 'login' || frame.kind === 'join') return true;

@@ -1,5 +1,6 @@
 // What the request services need from access control, which is implemented in server/access. The dispatcher
-// has already authorized each request that they see, so these cover only what can change afterwards.
+// has already authorized each request that the services see, so these checks cover only what can change
+// afterwards.
 
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';

@@ -49,7 +49,8 @@ export interface Caller {
   /** The source address, for per-address limits. Empty for this machine, which is exempt from them. */
   readonly address: string;
   /**
-   * Whether the caller can decode a session slot in a response. An older client would close its connection.
+   * Whether the caller can decode a session slot (a short id that replaces the session id in later writes) in
+   * a response. An older client would close its connection.
    */
   readonly knowsSlots: boolean;
   /** Whether the caller can decode the health field of a status response. Default false. */

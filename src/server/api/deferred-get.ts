@@ -1,5 +1,6 @@
-// Runs a single-key read as a heavy read when it is too costly to do inline, because the value is large or
-// the revision is old. The result is delivered exactly once, and never after a halt.
+// Runs a single-key read through the queue for costly reads (heavy-reads.ts) when the value is too large or
+// the revision too old to read inline. The result is delivered exactly once, and never after the replica has
+// halted.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Millis } from '../../base/env.js';

@@ -50,7 +50,7 @@ export interface StreamOpening extends Pick<OpenStream, 'kind' | 'topic' | 'argu
 }
 
 export interface DispatchTargets {
-  /** Access control, which passes on what it allows. */
+  /** Access control, which passes the allowed requests and streams on to the services. */
   readonly access: {
     request(caller: Caller, frame: RequestFrame): void;
     openStream(opening: StreamOpening): StreamSource;

@@ -100,7 +100,7 @@ export class InProcessLinks implements ClientLinks {
     return undefined;
   }
 
-  /** The engine's own limits bound the input. */
+  /** `pause` and `resume` do nothing: the client engine's own limits bound the input. */
   pause(): void {}
 
   resume(): void {}

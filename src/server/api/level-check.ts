@@ -1,5 +1,5 @@
-// Rejects commands that the cluster's format level does not support, before they enter the log. Apply
-// (kv/execute.ts) checks logged commands against the same levels.
+// Rejects commands that the cluster's format level does not support, before they enter the log. The state
+// machine (kv/execute.ts) checks logged commands against the same levels when it applies them.
 
 import { KvorumError } from '../../base/errors.js';
 import { isBySlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
@@ -22,9 +22,10 @@ export function checkCommandLevel(
   isNewest: boolean,
   { commandLevels }: Software,
 ): KvorumError | undefined {
-  // The client was given a session slot, so the cluster's level has been upgraded and this node is stale.
-  // This is true even with `isNewest`, because the node may have been deposed without noticing. The error is
-  // retryable, since `UNSUPPORTED` would fail the write permanently.
+  // The client uses a session slot (a short session id), which only an upgraded cluster hands out. So the
+  // cluster's level has been upgraded and this node is stale. This is true even with `isNewest`, because the
+  // node may have been deposed without noticing. The error is retryable, since `UNSUPPORTED` would fail the
+  // write permanently.
   if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
     return new KvorumError(
       'UNAVAILABLE',

@@ -22,7 +22,10 @@ export interface PendingWrite {
   readonly requestId: number;
   readonly bytes: Uint8Array;
   readonly command: ClientCommand;
-  /** The stamp for the log, if access control allowed the write. */
+  /**
+   * If access control allowed the write: the access revision at which it did, and whether the user is root.
+   * It is logged with the command.
+   */
   readonly authorization?: Authorization | undefined;
 }
 

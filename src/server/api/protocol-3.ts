@@ -1,5 +1,6 @@
-// Adapts responses for clients of protocol 3, which close their connection on a value above 1 MiB or on a
-// field that they do not know. Such a value fails only the request that reads it.
+// Adapts responses for clients of protocol 3, which close their connection when they receive a value above 1
+// MiB or a field that they do not know. A response with such a value is replaced by an error, so only the
+// request that read it fails.
 
 import { assertNever } from '../../base/assert.js';
 import { kvLimits, type KeyRecord } from '../../kv/commands.js';

@@ -59,7 +59,7 @@ interface Read {
   isByLease: boolean;
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
-  /** The phases of its round, for the slow-request log. */
+  /** The phase times of the read's ReadIndex round, for the slow-request log. */
   times: RoundTimes | undefined;
 }
 
@@ -97,7 +97,10 @@ export interface ReadsOptions {
   requestReadIndex(requestId: number, mayUseLease: boolean): void;
   /** Whether this node holds the leader lease now. */
   holdsLease(): boolean;
-  /** The running cluster time if this node leads. Otherwise leases are measured by the applied time. */
+  /**
+   * The running cluster time if this node leads. On other nodes, the remaining TTL of client leases is
+   * measured from the cluster time of the last applied entry.
+   */
   leaderTimeMs?(): Millis | undefined;
   /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
@@ -116,9 +119,9 @@ const revisionWaitersMax = 1_024;
 const callerRevisionWaitersMax = 256;
 
 /**
- * A read is rejected after waiting this long for its index (say, during a snapshot transfer) or for the
- * leader's confirmation (say, when a disk hangs). The wait is also capped at half the request's timeout,
- * which leaves the other half for a healthier node.
+ * A read is rejected after waiting this long for its read index to be applied (say, during a snapshot
+ * transfer) or for the leader's confirmation (say, when a disk hangs). The wait is also capped at half the
+ * request's timeout, which leaves the other half for a healthier node.
  */
 const waitMsMax = 3_000;
 /** Like `waitMsMax`, for a read that waits only for a revision. A healthy follower lags only briefly. */
@@ -554,7 +557,7 @@ export class Reads {
     });
   }
 
-  /** Parks the read until more has been applied. */
+  /** Makes the read wait until more entries have been applied. */
   private awaitRevision(read: Read): void {
     if (this.options.clock.nowMs() >= read.rejectAtMs) {
       const { revision } = this.options.stateMachine;
@@ -596,7 +599,8 @@ export class Reads {
 
   private finish(read: Read, response: ReadResponse): void {
     const { access } = this.options;
-    // The newest table decides, even if a right was taken away while the read waited or ran.
+    // If a right was revoked while the read waited or ran, the newest access table decides: the read is
+    // authorized again.
     if (read.accessRevision !== access.accessRevision && !access.allows(read.caller, read.frame)) {
       this.pending--;
       access.request(read.caller, read.frame);

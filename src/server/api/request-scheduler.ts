@@ -17,8 +17,8 @@ const unpackedFrames = 8;
 /** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
 const smallBytesMax = 4_096;
 /**
- * Large messages that may be decoded but only partly handled. A decoded message takes many times its wire
- * size.
+ * The limit on large messages that are decoded but only partly handled. A decoded message takes many times
+ * its wire size in memory.
  */
 const partialMessagesMax = 16;
 /** A connection with more queued bytes than this is paused. */

@@ -143,7 +143,10 @@ export class RequestService {
     );
   }
 
-  /** A retry of an applied write adds no data, and its client must learn that the write took effect. */
+  /**
+   * Checks free disk space and the store quota. A retry of an applied write passes: it adds no data, and its
+   * client must learn that the write took effect.
+   */
   private checkSpace(command: ClientCommand, isNewest: boolean): KvorumError | undefined {
     const { freeSpace, quota, context } = this.replica;
     const diskError = freeSpace.checkWrite(command);
@@ -151,7 +154,8 @@ export class RequestService {
     if (error === undefined) return undefined;
     if (context.stateMachine.hasResult(command.session) && freeSpace.hasSpaceToDelete()) return undefined;
     if (isNewest || diskError !== undefined) return error;
-    // The entries still to be applied may contain this write, or deletes.
+    // A new leader cannot enforce the quota yet: the entries still to be applied may contain this write, or
+    // deletes that free space.
     return new KvorumError(
       'UNAVAILABLE',
       'the new leader has not confirmed the size of the store yet; retry',

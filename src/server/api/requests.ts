@@ -56,7 +56,10 @@ export interface RequestsOptions {
   readonly sessionLimiter: SessionLimiter;
   /** The error that prevents this write now, or `undefined`. */
   checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
-  /** The session's slot as of the last applied entry, or `undefined` if it has none. */
+  /**
+   * The session's slot (a short id that replaces the session id in later writes) as of the last applied
+   * entry, or `undefined` if it has none.
+   */
   slotOf(sessionId: SessionId): SessionSlot | undefined;
   /** Responds once the format level is upgraded, or with an error. */
   raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
@@ -79,7 +82,10 @@ const upgradesPerSecondMax = 4;
 /** How long a conflict response with a large value may wait in the heavy-read queue. */
 const conflictWaitMsMax = 5_000;
 
-/** How long a write that is authorized again may take. Its own timeout is no longer known. */
+/**
+ * The timeout for a write that is authorized again because the access rules changed. The write's original
+ * timeout is no longer known by then.
+ */
 const reauthorizeMs = 5_000;
 
 export class Requests {
@@ -142,7 +148,8 @@ export class Requests {
       !write.caller.isGone &&
       !write.caller.isCancelled(write.requestId)
     ) {
-      // The access rules changed between this node's check and the write's place in the log.
+      // The access rules changed between this node's check and the write's position in the log, so authorize
+      // the write again.
       const { caller, requestId, bytes: command } = write;
       this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeMs, command });
       return;

@@ -46,7 +46,10 @@ export interface TimedRead {
   readonly times: RoundTimes | undefined;
 }
 
-/** A backlog is proposed in parts, so its arrival time is sampled again after this many bytes. */
+/**
+ * A backlog of writes is proposed in several parts, so the arrival time is sampled again after this many
+ * queued bytes.
+ */
 const arrivalSampleBytes = 65_536;
 /** Small gets of one round are served together, so only the first and then one in this many is timed. */
 const getSampleCount = 64;
@@ -166,7 +169,8 @@ export class SlowRequests {
     const { batch, arrivedMs, proposedMs, committedMs = nowMs } = entry;
     const [oldest] = batch.writes;
     if (nowMs - arrivedMs < this.options.thresholdMs || oldest === undefined) return;
-    // Followers can commit an entry before the leader's own sync ends. The write then waits no longer for it.
+    // Followers can commit an entry before the leader's own sync ends. The sync phase is then counted only up
+    // to the commit.
     const syncedMs = Math.min(entry.syncedMs ?? nowMs, committedMs);
     this.options.report({
       kind: 'slowWrite',

@@ -55,7 +55,10 @@ export interface ClientsOptions {
   };
   /** `charge` returns an error if the principal is over its rate limits. */
   readonly rates?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
-  /** `take` returns the function that frees the slot, or an error at the principal's limit of connections. */
+  /**
+   * `take` counts a connection towards the principal's limit. It returns a function that undoes this, or an
+   * error if the limit is reached.
+   */
   readonly connections?: { take(principal: Principal): (() => void) | KvorumError } | undefined;
   request(caller: Caller, frame: RequestFrame): void;
   /** Forwards a request that needs another node, and returns whether it did. */
@@ -70,10 +73,10 @@ export interface ClientsOptions {
   wake(): void;
 }
 
-/** Limits how long a connection can occupy a slot without completing the handshake. */
+/** Limits how long a connection can stay open without completing the handshake. */
 const handshakeTimeoutMs = 5_000;
 
-/** While all slots are taken, a client that sends no request for this long counts as idle. */
+/** While the node is at its connection limit, a client that sends no request for this long counts as idle. */
 const idleAfterMs = 10_000;
 
 /**
@@ -84,7 +87,7 @@ const streamBacklogBytes = 2 * linkBacklogBytes;
 
 /** One connection, as a `Caller`. Responses to a closed connection are dropped. */
 class Client implements StreamCaller {
-  /** A token replaces it during the handshake. */
+  /** If the client presents a token, the token's principal replaces this one during the handshake. */
   principal: Principal;
   /** Set once the hello of a client with a token has arrived. */
   releaseToken: (() => void) | undefined = undefined;
@@ -145,7 +148,9 @@ export class Clients {
   private readonly byLink = new Map<LinkId, Client>();
   private readonly scheduler: RequestScheduler<Client>;
   private dirty: Client[] = [];
-  /** Eviction candidates, found while all slots were taken. The last element is evicted first. */
+  /**
+   * Eviction candidates, found while the node was at its connection limit. The last element is evicted first.
+   */
   private idle: Client[] = [];
   private isFindingIdle = false;
 
@@ -357,7 +362,7 @@ export class Clients {
     if (result instanceof KvorumError) this.refuse(client, result);
     client.principal = result;
     client.releaseToken = this.options.tokens.hold(result, () => {
-      // A client that has ended its own login gets the response first.
+      // Flush first, so that a client whose own logout revoked the token still gets the response.
       this.flushOne(client);
       this.disconnect(client, 'DENIED', 'the token of this connection was revoked or has expired');
     });

@@ -33,7 +33,10 @@ export interface StoredBackup {
 /** Awaited after each piece of work. It rejects to cancel the operation. */
 export type Step = () => Promise<void>;
 
-/** Free space is checked, and the file synced, after this many bytes. One large sync could stall the log's. */
+/**
+ * Free space is checked, and the file synced, after this many bytes. One large sync could stall the syncs of
+ * the Raft log.
+ */
 const checkpointBytes = 8 * mebibyte;
 const nameEnd = /^\d{8}T\d{9}Z\.backup$/;
 
@@ -70,7 +73,8 @@ export class BackupDirectory {
       await syncDirectory(directory);
       return { file, header };
     } catch (error) {
-      // The first error names the cause, and the next attempt removes the file if this fails too.
+      // Ignore a failure of this cleanup: the first error names the cause, and the next attempt removes the
+      // file.
       await rm(partial, { force: true }).catch(() => undefined);
       throw error;
     }

@@ -1,6 +1,6 @@
-// Online backups. Each one streams a backup file from a single view of the store, which contains everything
-// committed before the backup was requested. The stream is paced by its reader, leaves at least half of the
-// event loop to requests, and holds only a few pages of the store in memory.
+// Online backups. Each one streams a backup file from a single point-in-time view of the store, which
+// contains everything committed before the backup was requested. The stream is paced by its reader, leaves at
+// least half of the event loop to requests, and holds only a few pages of the store in memory.
 
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -22,7 +22,7 @@ export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'formati
 
 type Writer = Pick<StoreWriter, 'flushSoon' | 'openView'>;
 
-/** Concurrent backups. Each one suspends the removal of compacted history. */
+/** The limit on concurrent backups. Each backup suspends the removal of compacted history. */
 const backupsMax = 2;
 /** Frames that may be buffered while the next page is read. */
 const aheadFrames = 2;

@@ -17,7 +17,10 @@ export interface NodeSchedulerOptions {
   readonly backup?: BackupConfig | undefined;
 }
 
-/** Twice the threshold below which a node rejects puts (server/resources/low-disk.ts). */
+/**
+ * The free space that scheduled backups leave on the data directory's disk, in WAL segments. It is twice the
+ * threshold below which a node rejects puts (server/resources/low-disk.ts).
+ */
 const reservedSegments = 8;
 
 /** Returns `undefined` if scheduled backups are off. */

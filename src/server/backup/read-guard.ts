@@ -12,7 +12,10 @@ export interface ReadGuard extends DirectoryLock {
   verify(): Promise<void>;
 }
 
-/** The names that a node writes: its JSON files, stores and logs. A backup may be written beside them. */
+/**
+ * Matches the names of the files that a node writes: its JSON files, stores and logs. Other files are
+ * ignored, because a backup may be written to the same directory.
+ */
 const nodeFile = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
 
 /** Rejects with `IDENTITY` while a node runs on the directory. */

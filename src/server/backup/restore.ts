@@ -1,5 +1,5 @@
-// Builds a new store from a backup. A partial store is never valid, because the applied record is written
-// last. It is removed on failure, or by the next attempt.
+// Builds a new store from a backup. A partial store is never valid, because the record that holds the applied
+// index is written last. A partial store is removed on failure, or by the next attempt.
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

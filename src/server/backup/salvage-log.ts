@@ -1,4 +1,5 @@
-// Decides which entries of a corrupt log can be applied, and reports the others.
+// Part of salvage, the offline backup of a corrupt data directory (salvage.ts). Decides which entries of a
+// corrupt log can be applied, and reports the others.
 
 import { visitTouches } from '../../kv/operations/index.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -11,7 +12,10 @@ import type { SalvageReport } from './salvage-report.js';
 
 const pageEntries = 1_024;
 
-/** The entries that follow `index` without a gap. An entry after a gap could have a different result. */
+/**
+ * The entries that follow `index` without a gap. Entries after a gap are left out: applied without the
+ * missing ones, they could give different results.
+ */
 export function applicableLog(log: SalvagedLog, index: LogIndex, term: number): ReadOnlyWal {
   const entries: LogEntry[] = [];
   for (const entry of log.entries) {

@@ -1,4 +1,5 @@
-// Collects what a salvage could not save: a list for the operator, and a summary for the backup's header.
+// Collects what a salvage (the offline backup of a corrupt data directory) could not save: a list for the
+// operator, and a summary for the backup's header.
 
 import type { SalvageSummary } from '../../backup/header.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -12,7 +13,7 @@ export type SalvageFinding =
   /** `missing`: the key's newest value is not in the backup. `uncertain`: that may be so. */
   | { readonly kind: 'missing' | 'uncertain'; readonly key: ByteString; readonly text: string };
 
-/** Further findings about keys are only counted. */
+/** The limit on findings that are listed by key. Further ones are only counted. */
 const listedKeysMax = 100_000;
 const summaryLinesMax = 16;
 

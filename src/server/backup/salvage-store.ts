@@ -1,6 +1,7 @@
-// Derives the current keys from the readable records of a corrupt store. The store holds each key twice: its
-// head in the main database, and its versions in history. Whichever is newer decides, so losing heads loses no
-// key, and losing a version reveals which key is missing. An older value never stands in for a known newer one.
+// Derives the current keys from the readable records of a corrupt store, for a salvaged backup. The store
+// holds each key twice: as a head (the record of its latest state) in the main database, and as versions in
+// the history database. The newer of the two decides, so a lost head loses no key, and when a version is
+// lost, the head reveals which key is missing. An older value never stands in for a known newer one.
 
 import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
@@ -42,7 +43,10 @@ export interface SalvagedStore {
   readonly versions: AsyncIterable<SavedPart>;
 }
 
-/** Working records: a key's newest known write, and the history positions that go into the backup. */
+/**
+ * Key prefixes of the scratch records that this file writes: a key's newest known write, and the history
+ * positions that go into the backup.
+ */
 const newestPrefix = 'k/';
 const savedPrefix = 's/';
 const pageBytes = 262_144;
@@ -119,7 +123,10 @@ async function findNewest(
   return found;
 }
 
-/** Every live key that was written through the revision `headsThrough` is known to have a head. */
+/**
+ * Selects the version of each key that goes into the backup. Every live key that was written through the
+ * revision `headsThrough` is known to have a head.
+ */
 async function selectVersions(
   records: SalvagedRecords,
   report: SalvageReport,
@@ -132,7 +139,8 @@ async function selectVersions(
     const key = withoutPrefix(record.key);
     const [revision, sub, isDeleted] = decodeNewest(record.value);
     const hasHead = (records.get(liveKey(key)) ?? records.get(tombstoneKey(key))) !== undefined;
-    // Without a head, the key was deleted and compacted, and the corruption has uncovered an old version.
+    // A key that lacks a head although none was lost has been deleted and compacted. The corruption has only
+    // uncovered one of its old versions.
     if (isDeleted || (!hasHead && revision <= headsThrough)) continue;
     const found = versionAt(records, versionKey(revision, sub));
     if (found?.key !== key) {
@@ -165,7 +173,10 @@ async function* savedVersions(records: SalvagedRecords): AsyncGenerator<SavedPar
   if (versions.length > 0) yield { kind: 'versions', versions };
 }
 
-/** Only the hash of all tables reveals a missing or outdated record, such as the switch of access control. */
+/**
+ * Reads the access table if it can be proved complete. Only the hash over all tables reveals a missing or
+ * outdated record, such as the one that says whether access control is on.
+ */
 async function verifiedAccess(
   records: SalvagedRecords,
   applied: AppliedRecord,

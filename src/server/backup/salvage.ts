@@ -187,7 +187,10 @@ class Salvage {
   }
 }
 
-/** The log's headers identify the member too, but do not name the clusters that it was restored from. */
+/**
+ * Identifies the member from its JSON files, or else from the log's headers. The headers do not name the
+ * clusters that the member's cluster was restored from.
+ */
 function identify(dataDirectory: string, { owner }: SalvagedLog): Member | undefined {
   try {
     return memberOf(new NodeDisk(dataDirectory), dataDirectory);

@@ -38,7 +38,7 @@ const retryMsMin: Millis = 5_000;
 const retryMsMax: Millis = 900_000;
 /** How long `stop` waits for an attempt to remove its partial file. */
 const stopMs: Millis = 1_000;
-/** After a restart, a backup that is dated further ahead than this does not count as the newest. */
+/** After a restart, a backup that is dated more than this far in the future does not count as the newest. */
 const clockSkewMsMax: Millis = 60_000;
 
 export class BackupScheduler {
@@ -124,11 +124,13 @@ export class BackupScheduler {
       await directory.prune(saved, schedule.keep, step);
       this.succeeded();
     } catch (error) {
-      // An early retry would save another backup, and those would displace the older ones ahead of time.
+      // Do not retry early: a retry would save another backup, and the extra backups would displace the older
+      // ones ahead of time.
       if (!aborter.signal.aborted)
         this.failed(error, 'it was saved, but an old backup could not be deleted: ');
     }
-    // Backups that take longer than the interval still leave the node alone for half of the time.
+    // If backups take longer than the interval, still pause between them, so that the node is not saving
+    // backups all the time.
     return Math.max(this.dueInMs(), Math.min(tookMs, schedule.intervalMs));
   }
 

@@ -43,7 +43,10 @@ export type Membership = Pick<ClusterRecord, 'formation' | 'secret' | 'memberId'
 
 /** What a joining node receives from the leader. */
 export interface JoinedMembership extends Membership {
-  /** The node must then serve nothing by the states before `enable` that it replays. */
+  /**
+   * Whether access control is on. If so, the node must not serve requests from the states before `enable`,
+   * which it passes through as it replays the log.
+   */
   readonly isAccessEnabled?: boolean;
 }
 

@@ -262,8 +262,9 @@ export class ClusterView {
 
   /**
    * The voter sets that may have held elections, each of which needed a majority: the newest configuration
-   * known to be committed, and all that may have followed it. The index alone does not order them, because a
-   * deposed leader may hold an entry with a higher index that will never be committed.
+   * known to be committed, and all that may have followed it. The index alone does not order the
+   * configurations, because a deposed leader may hold an entry with a higher index that will never be
+   * committed.
    */
   get voters(): readonly (readonly NodeId[])[] {
     const own = { index: this.knownIndex, members: this.current, isSuspect: false };

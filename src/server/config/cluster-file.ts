@@ -264,7 +264,10 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
   };
 }
 
-/** Read once, so that a reload does not report settings as changed when only the limit has. */
+/**
+ * The cgroup's memory limit. It is read once, so that a reload does not report derived settings as changed
+ * when only this limit has changed.
+ */
 const memoryLimitBytes = cgroupMemoryLimit();
 
 /** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */

@@ -19,7 +19,10 @@ export interface MemoryBounds {
 /** The values that the operator has set. */
 export type MemoryOptions = { readonly [Name in keyof MemoryBounds]?: number | undefined };
 
-/** One memtable is being flushed while the next one fills. On a slow disk both grow to the backlog limit. */
+/**
+ * The memory that memtables can take, as a multiple of `groupBytesMax`. One memtable is being flushed while
+ * the next one fills, and on a slow disk both grow to the backlog limit.
+ */
 const memtablesHeld = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
 const derivedBytesMin = mebibyte;
