@@ -150,7 +150,7 @@ describe('arguments are checked before anything is sent', () => {
       /prefix must not be empty/,
     ],
     ['delete of null', (c) => c.delete(null as never), 'INVALID_ARGUMENT', /delete takes a key/],
-    ['prefix and start', (c) => c.count({ prefix: 'a', start: 'b' }), 'INVALID_ARGUMENT', /prefix excludes/],
+    ['prefix and start', (c) => c.count({ prefix: 'a', start: 'b' }), 'INVALID_ARGUMENT', /prefix cannot be/],
     [
       'start after end',
       (c) => c.count({ start: 'b', end: 'a' }),

@@ -202,7 +202,7 @@ describe('the error describes', () => {
       /^does not speak TLS: either the node runs without TLS/,
     );
     const secure = await startServer(node);
-    expect(await reasonOf(secure.endpoint)).toMatch(/one that speaks TLS \(wss:/);
+    expect(await reasonOf(secure.endpoint)).toMatch(/a node that requires TLS \(wss:/);
   });
 
   test('a server that wants a certificate, and gets none', async () => {

@@ -111,7 +111,7 @@ test('the commands of the guide print what their comments say', async () => {
 });
 
 test('check fails until every recent caller has a user', async () => {
-  await expect(access('check')).rejects.toThrow('refuses callers without a user');
+  await expect(access('check')).rejects.toThrow('clients that match no user are denied');
   await access('user put anonymous');
   expect(await access('check')).toEqual([
     { isEnabled: true, rootUsers: ['admin'], unknownCallers: [], unreachable: [] },

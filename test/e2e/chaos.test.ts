@@ -160,7 +160,7 @@ describe('kvorum chaos', () => {
       const mirrored = checks.find(({ name }) => name === 'mirrored');
       expect([mirrored?.result, mirrored?.words]).toEqual([
         'holds',
-        expect.stringContaining('needed a full copy'),
+        expect.stringContaining('had to copy all keys again'),
       ]);
     },
   );
