@@ -43,7 +43,7 @@ type ProcessEvent =
   | {
       readonly kind: 'descriptorsPlanned';
       readonly clientsMax: number;
-      /** True if `clientsMax` is the configured value, and was not lowered by the descriptor limit. */
+      /** True if `clientsMax` is the configured value, and was not lowered by the file descriptor limit. */
       readonly isWhole: boolean;
       readonly strangersMax: number;
       readonly reserved: number;
@@ -277,7 +277,7 @@ type LinkEvent =
       readonly frame: string;
       readonly reason: string;
     }
-  /** A topic violated the stream interface. */
+  /** The source of a stream (the implementation of its topic) violated the stream interface. */
   | { readonly kind: 'streamFailed'; readonly topic: string; readonly reason: string }
   | {
       readonly kind: 'clientClosed';
@@ -347,7 +347,7 @@ type InstallEvent =
   | { readonly kind: 'snapshotNotRemoved'; readonly error: string }
   | { readonly kind: 'unusedStoreNotRemoved'; readonly error: string };
 
-/** A complete snapshot in the named store. */
+/** A snapshot that has been received completely into the named staging store. */
 interface Staged {
   readonly store: string;
   readonly index: LogIndex;

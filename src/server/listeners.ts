@@ -51,7 +51,7 @@ export class Listeners {
   readonly certificates: CertificateReloader | undefined;
   private readonly options: ListenerOptions;
   private readonly parts: ListenerParts;
-  /** The address that makes the node open, if one does. */
+  /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
   private readonly openAddress: string | undefined;
   private health: HealthListener | undefined;
 

@@ -91,7 +91,10 @@ export class ServerNode {
   readonly handler: NetworkHandler;
   /** Event counters for metrics. */
   readonly events: EventCounts;
-  /** Authenticates tokens and authorizes what is no request, for protocols outside the node. */
+  /**
+   * For protocol adapters outside the node: authenticates tokens, and authorizes actions that are not
+   * requests to the replica, such as reading metrics.
+   */
   readonly access: AccessService;
   private readonly options: NodeOptions;
   private readonly env: ServerEnv;
@@ -99,7 +102,9 @@ export class ServerNode {
   private readonly dialing: Dialing;
   private readonly dispatcher: Dispatcher;
   private readonly clients: Clients;
-  /** The gateway's engines. */
+  /**
+   * The connections of the client engines that the gateway (the HTTP and etcd APIs) runs inside this process.
+   */
   private readonly inProcessClients: Clients;
   private readonly inProcessLinks: InProcessLinks;
   private readonly relay: Relay;
@@ -174,7 +179,10 @@ export class ServerNode {
     this.handler = containNetwork(this.createHandler(), contain);
   }
 
-  /** `undefined` while the store is being opened or is corrupt. Each generation has its own. */
+  /**
+   * `undefined` while the store is being opened or is corrupt. A snapshot install or a repair replaces the
+   * state machine.
+   */
   get stateMachine(): StateMachine | undefined {
     return storeOf(this.lifecycle.state)?.stateMachine;
   }
@@ -189,7 +197,7 @@ export class ServerNode {
     return this.lifecycle.generation;
   }
 
-  /** The consensus core, for checkers and metrics; `undefined` until the node is part of a cluster. */
+  /** The Raft core, for checkers and metrics; `undefined` until the node is part of a cluster. */
   get raft(): Raft | undefined {
     return this.replica?.raft;
   }
@@ -361,11 +369,12 @@ export class ServerNode {
   }
 
   /**
-   * The core rejects an invalid message with `PROTOCOL` and without changing state, which counts against the
-   * link. Any other error stops this node.
+   * Passes a peer's message to the Raft core. The core rejects an invalid message with `PROTOCOL` and without
+   * changing state; that error is rethrown and closes the link. Any other error stops this node.
    */
   private receive(message: Message): void {
-    // The old log would reject the entries, and the leader would send the same snapshot again.
+    // Drop entries while a snapshot is being installed. The old log would reject them, and the leader would
+    // send the same snapshot again.
     const { running } = this.lifecycle;
     if (running?.isInstalling === true && message.kind === 'appendEntries') return;
     try {

@@ -11,7 +11,8 @@ export const systemClock: Clock = {
 };
 
 /**
- * Callbacks for the end of the tick. They share one `setImmediate`, which costs more than most of them do.
+ * Callbacks for the end of the tick. They share one `setImmediate`, because a `setImmediate` costs more than
+ * most of the callbacks do.
  */
 const atEnd: (() => void)[] = [];
 
@@ -26,7 +27,8 @@ function endTick(): void {
 }
 
 export const systemTimers: NodeTimers = {
-  // Node fires longer delays immediately. No delay that a node uses comes near the limit.
+  // Node.js fires a timer immediately if its delay exceeds `timeoutMsMax`. No delay that a node uses comes
+  // near that limit.
   set: (delayMs, callback) => setTimeout(callback, Math.min(Math.ceil(delayMs), timeoutMsMax)),
   clear: (handle) => clearTimeout(handle as NodeJS.Timeout),
   // The check phase follows the poll phase, so pending socket data has been read by then.

@@ -95,8 +95,8 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
     checkKnownLevel(record.formation.formatLevel, software, 'the cluster was bootstrapped at');
   }
   const inUse = readCurrent(disk);
-  // Without `current.json` the log in use is unknown. Guessing would remove the other log, which may be the
-  // one that peers rely on.
+  // Without `current.json` the log in use is unknown. A wrong guess would remove the real log as unused, and
+  // peers may rely on that log.
   if (inUse === undefined && record?.namesPair === true)
     throw missingError('current.json', 'cluster.json', undefined);
   const current = inUse ?? firstCurrent;

@@ -1,8 +1,8 @@
 // Replaces the node's store and log with a fully received snapshot, without a restart. "If existing log entry
 // has same index and term as snapshot's last included entry, retain log entries following it"; otherwise
 // "discard the entire log" (Figure 13 of the paper, §7). In the second case a new log is created next to the
-// old one, and one file switches both store and log (storage/data-dir/current.ts), so a crash leaves either the
-// old or the new ones.
+// old one, and one file switches both store and log (storage/data-dir/current.ts), so a crash leaves either
+// the old pair or the new pair.
 //
 // The replica stops only after the new store has been opened and checked and all disk space has been
 // allocated. Its hard state never goes backwards.
@@ -92,7 +92,7 @@ export class Installer {
 
   private install(staged: StagedSnapshot, released: () => void): void {
     const { host } = this;
-    // The node is stopping. The staging store is left for the next start.
+    // The node is stopping. The staging store, which holds the received snapshot, is left for the next start.
     if (host.isEnding()) return;
     host.begun();
     const { formation: bootstrap, current, replica } = host.running();
@@ -148,7 +148,7 @@ export interface Replaced {
  * Unless the snapshot was installed, the replica continues unchanged and the staging store has been removed.
  */
 export type InstallOutcome =
-  /** `pair` is in use from now on. */
+  /** `pair` is the new store and log, which are in use from now on. */
   | { readonly kind: 'installed'; readonly pair: NewStorage }
   /** The snapshot was not needed or not usable. */
   | { readonly kind: 'discarded' }

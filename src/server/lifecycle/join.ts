@@ -78,7 +78,7 @@ export async function joinCluster(
       'the data directory has a log but no cluster.json: restore that file, or remove the data directory and join again',
     );
   }
-  // The name may have changed since an earlier attempt that found it taken.
+  // The operator may have changed the node's name after an earlier join attempt found the name taken.
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name, isFree: true });
   const attempt = async (replaced: NodeId | undefined): Promise<Membership> => {
     const node = { name, instanceId, ...own, isLearner, replaces: replaced };
@@ -104,7 +104,8 @@ export async function replaceOrAdd<T>(
     // There is no such member.
     if (KvorumError.is(error, 'INVALID_ARGUMENT')) return attempt(undefined);
     if (!KvorumError.is(error, 'CONFLICT')) throw error;
-    // An earlier start may have been added without receiving the response. If not, the first error is the cause.
+    // An earlier start of this node may have been added as a member without receiving the response, so repeat
+    // that addition. If it fails too, report the first error.
     return attempt(undefined).catch(() => Promise.reject(error));
   }
 }

@@ -98,7 +98,7 @@ export interface LifecycleOptions {
   expectMember(node: ExpectedNode): void;
   fail(error: Error): void;
   wake(): void;
-  /** The set of peers or their addresses may have changed. */
+  /** Called when the set of peers or their addresses may have changed. */
   membersChanged(): void;
   /** The error boundary: an error thrown by the callback stops the node. */
   readonly contain: Contain;
@@ -253,7 +253,7 @@ export class Lifecycle {
     return { kind: 'refusal', code: 'PROTOCOL', message: error.message };
   }
 
-  /** A member has authenticated, so its claims are current. */
+  /** A member has authenticated, so what its handshake says about its term and membership is current. */
   peerAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void {
     const state = this.memberState();
     this.options.contain(() => {

@@ -1,6 +1,6 @@
-// Counts the storage replacements in progress, including the removal of the old files. They can overlap: a
-// snapshot install may begin while a repair is still cleaning up. Shutdown waits for all of them and allows
-// no new one.
+// Counts the node's storage replacements in progress (snapshot installs and repairs), including the removal
+// of the old files. They can overlap: a snapshot install may begin while a repair is still cleaning up.
+// Shutdown waits for all of them and allows no new one.
 
 export class PendingSwaps {
   private count = 0;

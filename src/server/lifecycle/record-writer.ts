@@ -1,6 +1,7 @@
 // Keeps `cluster.json` (cluster/cluster-record.ts) up to date with the membership while the node runs. The
-// record is only needed for a start without a usable store, so it may lag: on a full disk the write is
-// retried later. It must never return to `forming`, or a lost log would go undetected.
+// recorded membership is only needed for a start without a usable store, so it may lag: on a full disk the
+// write is retried later. The record's state must never go back to `forming` (bootstrap in progress), or a
+// lost log would go undetected.
 
 import type { Disk, Timers } from '../../base/env.js';
 import { defined } from '../../base/assert.js';

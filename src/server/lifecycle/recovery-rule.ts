@@ -2,11 +2,12 @@
 //
 // Such a member has forgotten its votes and the entries it acknowledged (for the entries, see
 // server/replica/repair-gate.ts). If one of its votes elected a leader, a majority has that term on disk, and
-// every majority intersects any half of the voters. So no such vote was for a term above the highest that
-// half of the voters know, and this node casts no vote in that term.
+// every majority intersects any half of the voters. So the highest term that half of the voters report is at
+// least the term of every such vote. The member rejoins at that highest term and casts no vote in it.
 //
-// A voter must wait for a response from every other voter. A non-voter needs only half of them, since every
-// leader was elected without it and it may be about to replace the missing member.
+// A corrupt voter must wait for a response from every other voter. A corrupt non-voter needs responses from
+// only half of the voters: every leader was elected without it, and it may be about to replace the very
+// member that does not respond.
 
 import type { NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';

@@ -1,6 +1,6 @@
 // Gives a member with a corrupt log or store new storage to restart from: its intact local data, and a hard
-// state that covers every vote it may have forgotten (recovery-rule.ts). The storage in use changes only once
-// the new one is durable, so after a crash the corruption is found again.
+// state that covers every vote it may have forgotten (recovery-rule.ts). The node switches to the new storage
+// only once that storage is durable, so after a crash the corruption is found again.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Term } from '../../raft/types.js';

@@ -53,8 +53,8 @@ export function openStorage(
   };
   options.stores.open(current.store, (openError, store) => {
     if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
-    // A node that is not a member yet skips the rebuild: it serves no reads and has no `current.json` to
-    // switch.
+    // A node that is not a member yet skips the rebuild: it serves no reads, and it has no `current.json`
+    // through which to switch to a rebuilt store.
     if (directory.record?.state !== 'formed' || !isUnverified(store))
       return loadStore(options, store, loaded);
     rebuildStore(options, current, store, (error, rebuilt) => {
@@ -97,8 +97,8 @@ function notOpened(name: string): KvorumError {
 }
 
 /**
- * Removes all stores except the current and the staging store, one at a time. A failure is logged, and the
- * next start retries.
+ * Removes all stores, one at a time, except the one in use and the staging store, which receives snapshots. A
+ * failure is logged, and the next start retries.
  */
 export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Current, done: () => void): void {
   const failed = (error: Error): void => {

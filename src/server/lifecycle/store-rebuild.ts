@@ -20,8 +20,8 @@ type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
 type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
 
 /**
- * Whether the store must be rebuilt. A store without an applied record is exempt: it has never been read and
- * written at the same time, so the bug cannot have affected it.
+ * Whether the store must be rebuilt. A store that has no record of an applied index is exempt: it has never
+ * been read and written at the same time, so the bug cannot have affected it.
  */
 export function isUnverified(store: OpenStore): boolean {
   return store.needsRebuild === true && store.getSync(appliedKey) !== undefined;
@@ -78,8 +78,9 @@ export function copyOlderStore(
     });
   };
   copyInto(options, source, targetName, true, (error) => {
-    // The first attempt drops compacted history by consulting the live records, which the bug may have made
-    // stale. After a mismatch, copy again and keep that history.
+    // The first attempt leaves out compacted history, and consults the records of live keys to decide what
+    // that is. The bug may have made those records stale, so after a mismatch copy again and keep that
+    // history.
     if (isMismatch(error)) copyInto(options, source, targetName, false, copied);
     else copied(error);
   });

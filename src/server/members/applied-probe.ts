@@ -21,8 +21,8 @@ export function probeApplied({ raft, stateMachine, peers }: MemberChangesContext
   const hash = stateMachine.stateHashAt(index);
   const term = raft.termAt(index);
   if (hash === undefined || term === undefined) return index;
-  // A non-voter must not compare the hash. It never gets the hashes of the other voters, so it could never
-  // clear an alarm about a difference.
+  // A non-voter must not compare the hash. A non-voter never gets the hashes of the other voters, so it could
+  // never clear an alarm about a difference.
   const isVoter = raft.configuration.voters.includes(peer);
   peers.sendStateHash(peer, {
     kind: 'stateHash',

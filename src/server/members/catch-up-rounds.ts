@@ -1,7 +1,7 @@
 // Decides when a joining learner may be promoted, in rounds (dissertation §4.2.1). A round ends when the
-// learner has applied what the leader had applied at its start; a round shorter than an election timeout
-// means that it has caught up. Rounds count applied entries, not received ones: a voter may lead, and a
-// leader responds to no write until it has applied its log. No side effects.
+// learner has applied what the leader had applied at the start of the round. If a round is shorter than an
+// election timeout, the learner has caught up. Rounds count applied entries, not received ones: a voter may
+// lead, and a leader responds to no write until it has applied its log. No side effects.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';

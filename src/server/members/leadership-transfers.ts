@@ -113,7 +113,7 @@ export class LeadershipTransfers {
     }
     const isReachable = recentlyActive(this.context)(to);
     if (isReachable && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
-      // The request or its response may have been lost.
+      // Probe again, because the previous probe or its response may have been lost.
       probeApplied(this.context, to);
       return;
     }

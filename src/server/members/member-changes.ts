@@ -115,8 +115,8 @@ export class MemberChanges {
   }
 
   /**
-   * Fails the pending requests. Their entries may still be committed, which a retry at the next leader
-   * reveals.
+   * Fails the pending requests. Their entries may still be committed; a client finds out by retrying at the
+   * next leader.
    */
   leadershipEnded(): void {
     const message = 'this node lost leadership before the change was committed; retry at the new leader';

@@ -1,7 +1,8 @@
 // Revokes the leases of anonymous clients once client certificates become mandatory, since any client can use
 // such a lease. The leader revokes them through the log as the anonymous principal, so all members agree and
 // owned leases cannot be affected. The count is logged before any is revoked. Nothing is revoked in a cluster
-// that always required certificates, where leases that predate principals in the log also have no owner.
+// that always required certificates: there, a lease has no owner only because it was granted before the log
+// recorded principals.
 
 import { toByteString } from '../../base/bytes.js';
 import type { Disk, Entropy, Report, TimerHandle, Timers } from '../../base/env.js';

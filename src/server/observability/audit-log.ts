@@ -59,7 +59,8 @@ export class AuditLog {
 
   private write(level: number, fields: object, usesReserve: boolean): void {
     const { clock, nodeId: node } = this.options;
-    // The sink reserves space for errors. A flood of refusals must not displace an access change.
+    // The sink reserves space for error lines. Records with `usesReserve` may use that space, so that a flood
+    // of refusals cannot displace an access change.
     this.sink.lastLevel = usesReserve ? levels.error : level;
     this.sink.write(`${JSON.stringify({ level, time: Math.floor(clock.wallMs()), node, ...fields })}\n`);
   }

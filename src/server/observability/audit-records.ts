@@ -35,7 +35,7 @@ export function auditRecordsOf(decision: AccessDecision): Json[] {
   const { keys } = rights;
   const record = {
     outcome,
-    // The operation of a stream is its topic, which is the client's text.
+    // The operation of a stream is its topic, a string that the client chooses, so it is truncated.
     operation: rights.operation.slice(0, textLengthMax),
     user,
     principal: principal.name,

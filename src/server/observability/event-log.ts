@@ -18,8 +18,8 @@ const ofSource: RateLimit = { lines: 1, windowMs: 10_000 };
 /** The limit per kind for events that anyone who can reach the port can trigger. */
 const byAnyone: RateLimit = { lines: 3, windowMs: 60_000 };
 /**
- * The length limit for the message and each field of such an event, whose text is partly untrusted. It fits
- * the reason, subject, issuer and expiry of a rejected certificate.
+ * The length limit for the message and each field of an event that anyone can trigger, because its text is
+ * partly untrusted. The limit fits the reason, subject, issuer and expiry of a rejected certificate.
  */
 const untrustedLengthMax = 220;
 /** The number of sources tracked at once. Further sources share one window. */

@@ -2,10 +2,10 @@
 // that recovers from disk corruption retracts what its earlier processes acknowledged, so their messages
 // still in flight must be ignored from then on.
 //
-// A proof responds to a nonce that this node generated for the link, so its sender was alive after that
-// moment. If the nonce predates another process's proof, the sender may be the older of the two. A superseded
-// process is never accepted on an inbound link again: if it authenticates later, two live processes share one
-// identity. No side effects.
+// The proof in a peer's handshake responds to a nonce that this node generated for the link, so the sender
+// was alive after the nonce was generated. If the nonce predates another process's proof, the sender may be
+// the older of the two processes. A superseded process is never accepted on an inbound link again: if it
+// authenticates later, two live processes share one identity. No side effects.
 
 import type { NodeId } from '../../base/env.js';
 

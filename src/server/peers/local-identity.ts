@@ -29,7 +29,10 @@ export interface MemberIdentity {
 
 export type LocalPeerIdentity = EmptyIdentity | MemberIdentity;
 
-/** An authenticated member and its claims about itself. */
+/**
+ * An authenticated member and its claim: what it states about itself in the handshake, such as its term and
+ * format level.
+ */
 export interface AuthenticatedPeer extends PeerClaim {
   readonly nodeId: NodeId;
   readonly formatLevelMax: number;

@@ -6,7 +6,7 @@
 // The handshake:
 // 1. The dialer sends its hello.
 // 2. The acceptor sends its hello with a first proof.
-// 3. The dialer sends its claim and proof.
+// 3. The dialer sends its claim (its own state, such as its term and format level) and its proof.
 // 4. The acceptor sends its claim and proof, and the dialer can start sending messages.
 //
 // Neither side reveals its state before the other has authenticated. An attacker that dials a member or
@@ -58,7 +58,7 @@ import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
 import type { RelayLinks, RelayState } from './relay-links.js';
 
-/** Limits how long a link can occupy a slot without authenticating. */
+/** Limits how long a link can stay open without authenticating. */
 export const handshakeTimeoutMs = 5_000;
 /** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
 const unreachableMsMax = 10_000;
@@ -468,8 +468,8 @@ export class Peers implements RelayLinks {
     const { link } = inbound;
     const rejection = this.options.checkPeer(peer);
     if (rejection !== undefined) {
-      // Send this node's claim along with the rejection. A node whose software is too old learns that from
-      // the claim, and stops.
+      // Send this node's claim along with the rejection. The claim holds this node's format level, from which
+      // a peer learns that its software is too old, and stops.
       const frames = [proofOf(own, 'acceptor', handshake), rejection];
       this.options.network.send(link, encodePeerFrames(frames));
       throw asError(rejection);

@@ -139,7 +139,10 @@ export class Forwarder {
     this.fail((pending) => pending.peer === peer, 'UNAVAILABLE', message);
   }
 
-  /** A deposed leader may never respond, so its requests fail now, and their callers retry on the new one. */
+  /**
+   * A deposed leader may never respond, so the requests that were forwarded to it fail now, and their callers
+   * retry on the new leader.
+   */
   leaderChanged(leaderId: NodeId): void {
     const message = `the leader changed to node ${leaderId} after the request was forwarded`;
     this.fail(({ peer, kind }) => peer !== leaderId && kind !== 'status', 'UNAVAILABLE', message);

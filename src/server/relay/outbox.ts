@@ -1,5 +1,6 @@
-// Queues relay frames for one peer. They share the peer's link with Raft messages, so they are sent only while
-// the link's buffer is short: a burst of relayed writes or responses must not delay heartbeats.
+// Queues the requests and responses that this node relays to one peer. They share the peer's link with Raft
+// messages, so they are sent only while the link's buffer is short: a burst of relayed writes or responses
+// must not delay heartbeats.
 
 import type { NodeId, Timers } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
