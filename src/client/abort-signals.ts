@@ -11,7 +11,10 @@ export interface Cancellable {
   cancel(cause?: unknown): void;
 }
 
-/** The single listener on one signal, and the calls that it cancels. Bounded by the request limit. */
+/**
+ * The single listener on one signal, and the calls that it cancels. The client's limit on pending requests
+ * bounds their number.
+ */
 class SignalListener {
   readonly calls = new Set<Cancellable>();
   private readonly signal: AbortSignal;

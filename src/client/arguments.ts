@@ -1,6 +1,6 @@
 // Validates the arguments of client calls before anything is sent. Each function returns the value in the
-// form that the engine takes, or throws INVALID_ARGUMENT or TOO_LARGE naming the argument, the allowed values
-// and the actual value.
+// form that the request engine (`engine/`) takes, or throws INVALID_ARGUMENT or TOO_LARGE naming the
+// argument, the allowed values and the actual value.
 
 import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -613,5 +613,5 @@ export function queueNameOf(value: unknown): string {
   });
 }
 
-/** The longest suffix of a queue key: `/claims/` and the 20 digits of a stamped key. */
+/** The longest suffix of a queue key: `/claims/` and the 20-digit sequence number of an item. */
 const queueSuffixBytesMax = 28;

@@ -1,5 +1,5 @@
-// Builds the errors that client calls throw. Each is created after the public method has awaited the engine's
-// response, so that its stack trace leads to the caller and a successful call pays nothing for it.
+// Builds the errors that client calls throw. Each error is created after the public method has awaited its
+// response, so that the stack trace leads to the caller and a successful call does not pay for capturing one.
 
 import { fromByteString, type ByteString } from '../base/bytes.js';
 import { isErrorCode, KvorumError } from '../base/errors.js';

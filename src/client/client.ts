@@ -1,5 +1,6 @@
-// Implements the `Kvorum` interface as promises over the engine. It validates arguments before anything is
-// sent; the engine handles leader changes, retries and deadlines. The methods are documented in `api.ts`.
+// Implements the `Kvorum` interface as promises over the callback-based request engine (`engine/`). This file
+// validates arguments before anything is sent; the engine handles leader changes, retries and deadlines. The
+// methods are documented in `api.ts`.
 
 import { defined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';

@@ -28,7 +28,8 @@ export function clockOf(engine: ClientEngine): ClientClock {
         throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
       }
       return engine.deadline(engine.nowMs() + delayOf(ms), (isClosed) => {
-        // A completed wait stops virtual time until the promises that the callback settles have run.
+        // In `kvorum/testing`, the end of a wait pauses virtual time until pending promise callbacks have
+        // run. This empty wait gives the promises that `callback` settles that chance.
         engine.beginWait();
         engine.endWait();
         callback(isClosed);

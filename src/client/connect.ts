@@ -70,7 +70,8 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const credentials = isSecure ? await credentialsOf(given.tls, timeoutMs, signal) : undefined;
   const { onEnded, distrust } = watchTrust(endpoints);
   const network = new WebSocketClient({
-    // The engine stops sending at its own limit. The factor leaves space for one large message on top.
+    // The engine stops sending once `connectionBufferBytesMax` bytes are buffered. Twice that leaves space
+    // for one more large message.
     bufferedBytesMax: 2 * limits.connectionBufferBytesMax,
     holdsProcess: !allowExitOnIdle,
     credentials,

@@ -1,6 +1,6 @@
-// Deletes a range that is too large for one command, by repeatedly listing the next keys and deleting up to
-// the last of them. Each part is atomic but the whole is not, so a failure midway reports how many keys were
-// deleted.
+// The client's fallback for a range delete that is too large for one command. It repeatedly lists the next
+// keys and deletes up to the last of them. Each part is atomic but the whole is not, so a failure midway
+// reports how many keys were deleted.
 
 import type { ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';

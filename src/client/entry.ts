@@ -32,7 +32,8 @@ export class Entry {
     const { key, value, createRevision, modRevision, version, leaseId } = record;
     this.#key = key;
     this.keyText = nonAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
-    // The record's value is a view into a whole message, or the pending write of a transaction.
+    // Copy the value, because the record's bytes belong to a whole network message or to a transaction's
+    // pending write.
     this.value = copyBytes(value);
     this.createRevision = createRevision;
     this.modRevision = modRevision;

@@ -29,6 +29,6 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
   if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return given;
   const passphrase = read('KVORUM_KEY_PASSPHRASE');
-  // `tls` is a function so that the files are read again after a renewal.
+  // `tls` is a function so that the files are read again after the certificates have been renewed.
   return { ...given, tls: () => ({ ca, cert, key, passphrase }) };
 }

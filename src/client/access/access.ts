@@ -1,5 +1,6 @@
-// Implements `kv.access`. Changes are ordinary writes, so each is applied once however often it is retried.
-// Tokens are generated and passwords hashed here, and only their hashes enter the log.
+// Implements `kv.access`, the client's API for users, roles and tokens. Changes are ordinary writes, so each
+// is applied once however often it is retried. Tokens are generated and passwords hashed here, and only their
+// hashes enter the Raft log.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -121,7 +122,8 @@ export class AccessClient implements Access {
     if (ttlMs !== undefined) given.integerOf(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
     const { text, id, sha256 } = mintToken({ bytes: (length) => this.#clock.randomBytes(length) });
     const names = { id, user: given.nameOf(user, 'user'), note: given.textOf(note, 'note') };
-    // Nodes check the expiry, so it must not depend on this machine's clock.
+    // Take the time from a node. Nodes check the expiry, so the expiry must not depend on this machine's
+    // clock.
     const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readAt(0) });
     const expiresMs = ttlMs === undefined ? undefined : createdMs + ttlMs;
     const token = { ...names, sha256, createdMs, expiresMs: expiresMs ?? 0, isLogin: false };

@@ -62,7 +62,7 @@ export function passwordOf(password: unknown): Uint8Array {
   throw check.invalid(`a password must have 1 to ${accessLimits.passwordBytesMax} bytes`);
 }
 
-/** `given` has only known fields. */
+/** Validates a user definition. The caller has already rejected unknown fields. */
 export function userOf(given: AccessUserDefinition): Omit<User, 'passwordHash'> {
   const name = nameOf(given.name, 'user');
   const roles = listOf(given.roles, `the roles of the user "${name}"`).map((role) => nameOf(role, 'role'));
@@ -111,7 +111,7 @@ function grantOf(grant: AccessGrant, what: string): Grant {
   return { ...selectionOf(given, what), read, write: check.flagOf(given.write, `write in ${what}`) };
 }
 
-/** The keys that a grant or a question names. */
+/** Validates the keys that a grant or an `explain` call selects. */
 export function selectionOf(
   { key, prefix, start, end }: AccessGrant,
   what: string,

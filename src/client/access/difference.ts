@@ -33,7 +33,10 @@ export function definitionsOf(definitions: AccessDefinitions): Definitions {
   return { users, roles };
 }
 
-/** Removals come first, so that the changes fit a table that is at its limits. */
+/**
+ * The changes that turn `before` into `after`. Removals come first, so that additions succeed even if the
+ * access table is at its size limits.
+ */
 export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
   const users = differenceOf(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
   const roles = differenceOf(before.roles, after.roles, (role) => new AccessWriter().role(role).bytes);

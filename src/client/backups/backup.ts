@@ -1,6 +1,6 @@
-// Streams a backup file from a node. Until the first bytes arrive, a failure moves the request to another
-// node. After that the backup cannot resume elsewhere, because each node takes its own snapshot. The stream
-// must never end without an error before the last frame has arrived.
+// Implements `kv.backup()`, which streams a backup file from a node. Until the first bytes arrive, a failure
+// moves the request to another node. After that the backup cannot resume elsewhere, because each node takes
+// its own snapshot. The stream must never end without an error before the last frame has arrived.
 
 import { FrameReader, type Frame } from '../../backup/frames.js';
 import { decodeHeader, type BackupHeader } from '../../backup/header.js';

@@ -1,5 +1,6 @@
-// Implements a collection on top of the client: it maps ids to keys, and encodes and decodes values. The
-// client handles errors and retries. A collection must never touch a key outside its prefix.
+// Implements `kv.collection()`, a typed set of values below one key prefix. It maps ids to keys, and encodes
+// and decodes values. The client handles errors and retries. A collection must never touch a key outside its
+// prefix.
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -134,7 +135,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     const given = check.optionsOf<CountOptions>(options, 'count');
     const keys = { ...this.#spanOf(check.rangeOf(given)), prefix: undefined, keysOnly: true };
     let count = 0;
-    // The server's count would include lock keys.
+    // Count in the client, because the server's count would include the keys of locks below this prefix (see
+    // `lock-keys.ts`).
     for await (const stored of this.#client.range({ ...given, ...keys })) if (!isLockKey(stored)) count++;
     return count;
   }

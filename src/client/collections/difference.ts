@@ -1,5 +1,5 @@
-// Compares a value that is being written with the value that a read would return, to detect changes made by
-// the codec or the schema.
+// Compares a value that is being written to a collection with the value that a read would return, to detect
+// changes made by the codec or the schema.
 
 import { asBuffer } from '../../base/bytes.js';
 

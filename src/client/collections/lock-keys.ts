@@ -11,8 +11,8 @@ import type { DeleteResult, RangeOptions, RangeSelection, WriteOptions } from '.
 type Client = Pick<Kvorum, 'range' | 'txn' | 'delete'>;
 
 /**
- * The most keys that one transaction of a range delete removes, which is the limit for one command.
- * `partBytesMax` keeps the transaction well below 2 MiB.
+ * Limits on one transaction of a range delete. `partKeysMax` is the most keys that one command may delete.
+ * `partBytesMax` keeps the transaction well below its limit of 2 MiB.
  */
 const partKeysMax = 10_000;
 const partBytesMax = 1_048_576;
@@ -99,7 +99,8 @@ export async function deleteWithoutLocks(
     const { succeeded, results, revision } = await client.txn(transaction, options);
     if (succeeded) return { deleted: results[0]?.deleted ?? 0, revision };
   } catch (error) {
-    // A format level without transactions has no leases either.
+    // The cluster's format level is too old for transactions. Such a cluster has no leases, and so no lock
+    // keys to protect.
     if (KvorumError.is(error, 'UNSUPPORTED')) return client.delete(range, options);
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   }

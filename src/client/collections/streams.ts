@@ -96,7 +96,9 @@ class TypedBatches<
       if (next.done === true) return { done: true, value: undefined };
       const batch = next.value;
       const events = batch.events.flatMap((event) => this.#typed(event) ?? []);
-      // A resync and the parts of a split revision matter even when they are empty.
+      // Skip a batch that held only lock keys. A resync (the full state, sent after compaction) and the parts
+      // of a revision that spans several batches are kept even when empty, because the reader needs their
+      // boundaries.
       const isWholeRevision = batch.kind === 'changes' && batch.isFirst === true && batch.more === false;
       if (isWholeRevision && events.length === 0 && batch.events.length > 0) continue;
       return { done: false, value: { ...batch, events } as WithEvents<Batch, Value> };

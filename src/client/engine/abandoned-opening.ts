@@ -1,7 +1,7 @@
-// Handles a session whose first write was abandoned by its caller (timeout or abort). The first write is what
-// opens a session, and only its response shows whether the cluster did so. Later writes therefore wait for
-// that response. Otherwise they could fail with SESSION_EXPIRED and an unknown outcome. The abandoned write
-// itself is never retried.
+// Handles a client session whose first write was abandoned by its caller (timeout or abort). The first write
+// is what opens a session, and only its response shows whether the cluster opened it. Later writes therefore
+// wait for that response. Otherwise they could fail with SESSION_EXPIRED and an unknown outcome. The
+// abandoned write itself is never retried.
 
 import type { Connection } from './connection.js';
 import type { EngineContext } from './context.js';

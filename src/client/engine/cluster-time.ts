@@ -98,7 +98,7 @@ class PingProbe {
 }
 
 export class ClusterTime implements ClusterTimeSource {
-  /** The node's last pong had no time, so it does not reach the leader. */
+  /** The node's last pong carried no cluster time, which means that the node cannot reach the leader. */
   isRefused = false;
   private readonly context: EngineContext;
   private readonly address: string;

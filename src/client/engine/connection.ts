@@ -1,6 +1,7 @@
-// The connection to one address: dials with back-off, performs the handshake and matches responses to
-// requests. It makes no retry decisions. Each request is handed back exactly once: either the engine takes it
-// back, or `ConnectionEvents` is notified that the request got a response, was not sent or was lost.
+// The client's connection to one address: dials with back-off, performs the handshake (an exchange of `hello`
+// frames) and matches responses to requests. It makes no retry decisions. Each request is handed back exactly
+// once: either the engine takes it back, or `ConnectionEvents` is notified that the request got a response,
+// was not sent or was lost.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
@@ -97,8 +98,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   private readonly outbox: Outbox;
   private readonly liveness: Liveness;
   /**
-   * The id of the latest ping. A pong for an earlier one was queued after many responses, and is no valid
-   * sample.
+   * The id of the latest ping. Only its pong is used to measure latency, because the pong of an earlier ping
+   * was delayed behind many responses.
    */
   private pingId = 0;
   private blockedUntilMs = -Infinity;
@@ -248,7 +249,10 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.outbox.add({ kind: 'relay', requestId: this.context.nextRequestId() }, undefined, 0);
   }
 
-  /** Called while the dispatcher sends, which flushes the ping. */
+  /**
+   * Queues a ping that requests the cluster time. Only the dispatcher calls this, and it flushes the
+   * connection afterwards.
+   */
   private requestClusterTime(): number | undefined {
     if (!this.canRelay) return undefined;
     const requestId = this.context.nextRequestId();
@@ -314,8 +318,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- the link
 
   linkOpened(): void {
-    // A node of a later restore would reject this cluster id as unknown. Omit it, and verify the node's hello
-    // here instead.
+    // After a restore, the same backup may be restored again, and a node of that new cluster would reject
+    // this client's cluster id as unknown. So omit the id, and verify the node's hello in the client instead.
     const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
     this.outbox.add({ kind: 'hello', ...ownVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());

@@ -25,7 +25,10 @@ export interface Addresses {
   readonly dialsMembers?: boolean;
 }
 
-/** How long the client stays connected to a node without a leader. It is longer than an election takes. */
+/**
+ * How long the client stays connected to a leaderless node behind a load balancer before it reconnects. It is
+ * longer than an election takes.
+ */
 const rebalanceMs = 3_000;
 
 export class Connections {
@@ -49,7 +52,10 @@ export class Connections {
   private termMax = 0;
   /** Since when no leader has been known in `termMax`; `undefined` while one is known. */
   private leaderlessSinceMs: number | undefined;
-  /** Re-evaluates the leader when a denial expires, or when it is time to try a leader of a lower term. */
+  /**
+   * Re-evaluates the leader when a node's NOT_LEADER response expires, or when it is time to try a leader of
+   * a lower term.
+   */
   private readonly reviewAlarm: Alarm;
   private readonly rebalanceAlarm: Alarm;
 
@@ -127,8 +133,8 @@ export class Connections {
   }
 
   /**
-   * The address of a node that can fetch the status of a member that is not connected. There is one only if
-   * the members' own addresses do not seem to work from here.
+   * Returns the address of a node that can fetch the status of an unconnected member on this client's behalf.
+   * Returns `undefined` if this client seems able to reach the members at their own addresses.
    */
   statusRelayFor(nodeId: string): string | undefined {
     if (this.readyTo(nodeId) !== undefined) return undefined;
@@ -294,7 +300,8 @@ export class Connections {
   private isSuccessor(hello: ServerHello, ownId: string, seen: Revision): boolean {
     if (hello.earlierIds?.includes(ownId)) return true;
     if (hello.clusterId === ownId || !this.context.lineage.isLaterSibling(hello, seen)) return false;
-    // A backup may have been restored twice on purpose, so never leave a reachable cluster for its sibling.
+    // The two clusters are siblings, restored from the same original. Both may be running on purpose, so
+    // switch only if no node of the current cluster is connected.
     return [...this.all].every(({ state }) => state !== 'ready');
   }
 
@@ -476,8 +483,8 @@ export class Connections {
 }
 
 /**
- * When a node's `share` of reads exceeds this count, the shares of all nodes are halved. A node that was down
- * then does not get a long run of reads to catch up.
+ * When a node's count of recent reads (`share`) exceeds this, the counts of all nodes are halved. Otherwise a
+ * node that was down would get a long run of reads until its count caught up.
  */
 const shareMax = 16_384;
 

@@ -1,5 +1,6 @@
-// State shared by the parts of one engine: environment, limits, timers, link owners (bounded by the number of
-// addresses), and the client's cluster with its restore lineage.
+// State shared by the parts of one client engine: environment, limits, timers, the owner of each open socket
+// (link), and the id of the client's cluster with those of the clusters it was restored from. The number of
+// addresses bounds the number of links.
 
 import { Prng } from '../../base/prng.js';
 import type { Revision } from '../../kv/commands.js';

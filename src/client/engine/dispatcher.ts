@@ -1,6 +1,7 @@
-// Sends queued requests once per tick, batched into messages, with writes in sequence order. It chooses each
-// request's connection and gives each write its stamp (session and sequence number). It fails only requests
-// that cannot be sent: a status request to an unreachable node, and requests too new for the node's version.
+// Sends the client's queued requests once per event-loop tick, batched into messages, with writes in sequence
+// order. It chooses each request's connection and gives each write its stamp (session and sequence number).
+// It fails only requests that cannot be sent: a status request to an unreachable node, and requests too new
+// for the node's version.
 
 import { KvorumError } from '../../base/errors.js';
 import { commandLevels } from '../../kv/format-level.js';
@@ -87,7 +88,8 @@ export class Dispatcher {
       if (!leader.hasCapacity(nowMs)) return;
       resends.remove(request);
       if (this.isTooNew(request, leader)) continue;
-      // No copy is in flight and its session may have expired, so a new stamp is safe and avoids a rejection.
+      // If no earlier attempt of the write can take effect and its session may have expired, give it a new
+      // stamp. That is safe, and avoids a rejection.
       if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) queues.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
@@ -101,7 +103,8 @@ export class Dispatcher {
   }
 
   private sendWrite(request: PendingRequest, leader: Connection, nowMs: number): void {
-    // A leader from before the format upgrade, unaware that it was deposed, could not decode a session slot.
+    // Identify the session by its full id if this node is too old to decode the short form (slot). Such a
+    // node can be a leader from before the format upgrade that does not yet know it was deposed.
     if (leader.formatLevelMax < commandLevels.sessionSlot) request.session?.forgetSlot();
     leader.add(request, nowMs);
   }

@@ -219,7 +219,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.seen.observe(revision);
   }
 
-  /** Marks that a caller waits for something other than a response, until `endWait`. */
+  /**
+   * A hook for subclasses: a caller waits for something other than a response, until `endWait`.
+   * `IdleExitEngine` uses it to keep the process alive.
+   */
   beginWait(): void {}
 
   endWait(): void {}
@@ -256,7 +259,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return pending;
   }
 
-  /** Marks that a caller waits for a response. The returned function is called instead of `done`. */
+  /**
+   * A hook for subclasses: a caller starts to wait for a response. The returned function is called instead of
+   * `done`.
+   */
   protected beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
     return done;
   }
@@ -426,8 +432,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onSuspect(connection: Connection): void {
     this.connections.suspected(connection);
     if (this.connections.isLeaderMissing) return;
-    // The caller did not choose this node and the leader is responsive, so move these reads without waiting
-    // for the timeout.
+    // The caller did not choose this silent node and the leader is responsive, so resend these reads
+    // elsewhere without waiting for the timeout.
     this.sendElsewhere(connection.takeBack(({ readFrom }) => readFrom === 'leaderOrQuicker'));
     this.dispatcher.schedule();
   }
@@ -441,7 +447,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * Writes that were in flight may still take effect, so their copies stay counted while they are retried.
+   * Requeues the requests of a lost connection. A write that was in flight may still take effect, so its
+   * outcome stays `unknown` while it is retried.
    */
   onLost(connection: Connection, requests: readonly SentRequest[]): void {
     const message = connection.lastError?.message ?? 'connection lost';

@@ -1,6 +1,7 @@
-// The engine's interfaces to its environment, and the connection events that it reports. `web-socket-client`
-// and `connect` provide the real implementations, the simulator the virtual ones. No promise crosses this
-// boundary, and the handler is never called from inside a call to `ClientNetwork`.
+// The client engine's interfaces to its environment, and the connection events that it reports.
+// `web-socket-client` and `connect` provide the real implementations, and the simulator provides virtual
+// ones. No promise crosses this boundary, and `ClientNetworkHandler` is never called from inside a call to
+// `ClientNetwork`.
 
 import type { Clock, Entropy, LinkId, Timers } from '../../base/env.js';
 

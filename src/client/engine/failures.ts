@@ -1,6 +1,6 @@
-// Builds the errors for requests that the client itself abandons. A write gets the outcome `none` only if no
-// copy can still take effect. Messages name the last cause, because the code alone does not distinguish a
-// stopped cluster from a wrong address.
+// Builds the errors for requests that the client itself abandons. A write gets the outcome `none` only if
+// none of its attempts can still take effect. Messages name the last cause, because the code alone does not
+// distinguish a stopped cluster from a wrong address.
 
 import { KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
 import type { PendingRequest } from './pending-request.js';

@@ -1,6 +1,6 @@
-// Detects dead connections with pings, and detects that this machine was suspended. The timeout starts when
-// the client begins to wait for a response. If the client's own event loop was blocked, that time does not
-// count against the node, because the response may be waiting unread in the socket.
+// Detects the client's dead connections with pings, and detects that this machine was suspended. The timeout
+// starts when the client begins to wait for a response. If the client's own event loop was blocked, that time
+// does not count against the node, because the response may be waiting unread in the socket.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EngineContext } from './context.js';
@@ -75,7 +75,7 @@ export class Liveness {
   private check(nowMs: number, dueMs: number): void {
     const { pingAfterMs, pongTimeoutMs, idlePingMs } = this.context.limits;
     if (nowMs - dueMs > pongTimeoutMs / 2) {
-      // This process was stalled.
+      // The timer fired late, so this process was stalled. Allow time to read what arrived meanwhile.
       this.checkAlarm.set(nowMs + pongTimeoutMs / 4);
       return;
     }
@@ -104,7 +104,8 @@ export class Liveness {
 
 /**
  * The smallest clock jump that counts as a suspension. Smaller jumps are treated as clock corrections.
- * Missing one is safe, because a session is replaced well over this long before it would expire.
+ * Missing a shorter suspension is safe, because the client replaces an idle session much more than this long
+ * before the session would expire.
  */
 const suspendedMsMin = 5_000;
 

@@ -1,7 +1,7 @@
-// The send buffer of one connection: collects frames during a tick and packs them into messages near the
-// target size. A request that completes before it is sent is dropped, because its caller was promised that
-// nothing is in flight. Frames without a request stay until they can be sent. Bounded by the connection's
-// request limit.
+// The send buffer of one client connection: collects frames during an event-loop tick and packs them into
+// messages near the target size. A request that ends (by timeout or abort) before it is sent is dropped,
+// because its caller was told that it had no effect. Frames without a request stay until they can be sent.
+// The connection's request limit bounds the buffer.
 
 import { encodeOutgoingFrames, type OutgoingFrame } from '../../wire/clients/request-codec.js';
 import { wireLimits } from '../../wire/limits.js';

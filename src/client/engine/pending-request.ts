@@ -65,7 +65,10 @@ export interface RequestBase extends Timed {
   readonly done: EngineDone;
   readonly submittedAtMs: number;
   readonly timeoutMs: number;
-  /** For writes. Set together with `sequence`; all attempts carry the same stamp. */
+  /**
+   * For writes. Set together with `sequence`. The pair is the write's stamp, by which the cluster
+   * deduplicates it, so all attempts carry the same pair.
+   */
   readonly session: Session | undefined;
   readonly sequence: number;
   /** Consecutive rejections; determines the back-off. */

@@ -1,6 +1,7 @@
-// Read routing: tracks which nodes are up to date and how fast they serve reads, and picks the preferred
-// node. A node that is catching up or has no leader rejects up-to-date reads only after a delay, so others
-// are preferred for a while afterwards. It can still serve stale reads.
+// The client's read routing: tracks which nodes are up to date and how fast they serve reads, and picks the
+// preferred node. A node that is catching up or has no leader takes a while to reject a read that needs
+// recent data. After such a rejection, these reads go to other nodes for some time. The node can still serve
+// stale reads.
 
 import type { Revision } from '../../kv/commands.js';
 import type { EngineContext } from './context.js';
@@ -12,7 +13,10 @@ export class ReadStats {
   share = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readMs = 0;
-  /** The number of samples in `readMs` since the node connected or its last trial began. */
+  /**
+   * The number of samples in `readMs` since the node connected or its last trial (a few test reads, see
+   * `ReadRoute`) began.
+   */
   samples = 0;
   triedAtMs = -Infinity;
   sampledAtMs = -Infinity;
@@ -84,11 +88,14 @@ export function isFurther(latencyMs: number, thanMs: number): boolean {
  */
 const trialGetsMin = 256;
 const trialMsMin = 5_000;
-/** Consecutive trial reads on a follower; the first slow one ends the trial. */
+/**
+ * How many consecutive trial reads a follower must serve quickly to become preferred. The first slow one ends
+ * the trial.
+ */
 const triesMax = 3;
 /**
- * A follower becomes preferred when it takes less than this fraction of the time and saves at least
- * `savedMsMin`.
+ * A follower becomes preferred when its reads take less than this fraction of the preferred node's time, and
+ * are at least `savedMsMin` faster.
  */
 const enterShare = 0.7;
 const savedMsMin = 5;
@@ -184,7 +191,8 @@ export class ReadRoute<Node extends ReadCandidate> {
       return leader;
     }
     const { readMs, samples } = node.reads;
-    // A leader that is near but slow is busy, and the follower would have to wait for it too.
+    // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
+    // leader that is near but slow is busy, and the follower would have to wait for it too.
     if (samples < this.tries || !isFurther(leader.latencyMs, node.latencyMs)) return undefined;
     const usualMs = usual.reads.readMs;
     if (samples > 0 && (readMs >= enterShare * usualMs || readMs > usualMs - savedMsMin)) {

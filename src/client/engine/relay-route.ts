@@ -6,7 +6,10 @@ import type { Connection } from './connection.js';
 
 /** How long to wait for addresses that are being dialed for the first time, which may drop packets. */
 const firstDialMs = 500;
-/** How long to wait for a leader that was connected before. It has usually failed, and an election follows. */
+/**
+ * How long to wait before relaying if the client was connected to this leader before. The leader has then
+ * usually failed, and an election follows.
+ */
 const formerConnectionMs = 3_000;
 
 export interface RelayChoice {

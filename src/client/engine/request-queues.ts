@@ -1,5 +1,5 @@
-// FIFO queues of the requests that are not on a connection, one queue per resource they wait for. A request
-// is in at most one, and `requestsMax` bounds the total.
+// The client's FIFO queues of requests that are not yet on a connection, one queue per resource they wait
+// for. A request is in at most one queue, and `requestsMax` bounds the total.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
@@ -25,7 +25,7 @@ export function isUrgent({ request }: PendingRequest): boolean {
 }
 
 export class RequestQueues {
-  /** Writes that have their stamp already. */
+  /** Writes to retry, which already have their stamp (session and sequence number). */
   readonly resends = new RequestQueue();
   /** Writes that need a stamp. */
   private readonly writes = new RequestQueue();

@@ -240,8 +240,8 @@ export type EngineResult = EngineResponses[RequestKind];
 export type EngineDone = (result: EngineResult | KvorumError) => void;
 
 /**
- * `write`: carries a stamp. `read`: any node that is recent enough may serve it. `status`: concerns the node
- * that receives it, leader or not.
+ * The class of a request. `write`: carries a stamp (session and sequence number). `read`: any node that is
+ * recent enough may serve it. `status`: concerns the node that receives it, leader or not.
  */
 export type Lane = 'write' | 'read' | 'status';
 
@@ -249,7 +249,7 @@ export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestRule<Request extends EngineRequest> {
   readonly lane: Lane;
-  /** Whether it changes state, so that a copy without a response may have taken effect. */
+  /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly takesEffect: boolean;
   /** The frame kind of its response. */
   readonly responseKind: EngineResponses[Request['kind']]['kind'];
@@ -488,7 +488,7 @@ const requestRules = {
   listAccess: { ...ofAccess, responseKind: 'accessPage' },
   explainAccess: { ...ofAccess, responseKind: 'accessExplained' },
   whoami: { ...ofAccess, responseKind: 'identity' },
-  // A retry may leave an unused token behind, which is never shown and expires.
+  // Retrying a login may create an extra token. That is harmless: nobody receives the token, and it expires.
   login: {
     ...ofMembers,
     responseKind: 'loggedIn',

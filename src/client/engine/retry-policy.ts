@@ -1,6 +1,9 @@
-// The retry policy: what the client does when a node rejects a request. A write may be retried with the same
-// stamp whenever the error concerns the node and not the request, because the state machine deduplicates by
-// stamp. It may get a new stamp only if no copy with the old one can still take effect.
+// The retry policy: what the client does when a node rejects a request. A write's stamp is its session and
+// sequence number, by which the state machine deduplicates it. Each transmission of the write is called a
+// copy.
+//
+// A write may be retried with the same stamp whenever the error concerns the node and not the request. It may
+// get a new stamp only if no copy with the old one can still take effect.
 
 import { isErrorCode, KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
 import type { ErrorResponse } from '../../wire/clients/responses.js';
@@ -70,8 +73,8 @@ const storedResults: readonly string[] = [
   'FUTURE_REVISION',
 ];
 /**
- * Errors that are either stored results too, or rejections of the command's bytes, which every node repeats
- * for every copy.
+ * Errors that the state machine either stores like those above, or that reject the command's contents, in
+ * which case every node returns them for every copy.
  */
 const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
 

@@ -28,11 +28,14 @@ export class Session {
    * later.
    */
   confirmedAtMs: number;
-  /** The session's slot, once a node has reported it. */
+  /**
+   * The session's slot, once a node has reported it. A slot is a short id that replaces the full session id
+   * in later writes.
+   */
   private claim: SlotClaim | undefined = undefined;
   /** The sequence number for the next write. */
   private nextSequence = 1;
-  /** All sequences up to this one are settled. */
+  /** All sequences up to this one are settled: their outcome is known, or their caller has given up. */
   private acknowledgedThrough = 0;
   /** Settled sequences above `acknowledgedThrough`; within the window. */
   private readonly settled = new Set<number>();
@@ -91,8 +94,8 @@ export class Session {
   }
 
   /**
-   * The stamp for one attempt. Attempts of one write may use the id or the slot; the cluster treats both as
-   * the same session.
+   * The session header for one attempt of a write. Attempts of one write may use the id or the slot; the
+   * cluster treats both as the same session.
    */
   stamp(sequence: number): SessionHeader {
     const { claim } = this;

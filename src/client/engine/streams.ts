@@ -1,7 +1,7 @@
-// The client side of a connection's streams: ordered frames with credit-based flow control. Outstanding
-// credit, consumed bytes not yet credited, and bytes held by the reader always sum to the window, so a slow
-// reader holds at most the window plus the rest of one frame. A protocol violation drops the connection. A
-// reader is never called after its stream is closed or has ended.
+// The client side of the streams (watches, backups) on one connection: ordered frames with credit-based flow
+// control. Outstanding credit, consumed bytes not yet credited, and bytes held by the reader always sum to
+// the window, so a slow reader holds at most the window plus the rest of one frame. A protocol violation
+// drops the connection. A reader is never called after its stream is closed or has ended.
 
 import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
-// Multiplexes many deadlines onto one timer. Each item knows its index in a binary heap, so a completed
-// request is removed immediately and retains no memory. Items due at the same time fire in an order that
-// depends only on the sequence of calls.
+// Multiplexes the client's many deadlines onto one timer. Each item knows its index in a binary heap, so a
+// completed request is removed immediately and retains no memory. Items due at the same time fire in an order
+// that depends only on the sequence of calls.
 
 import type { Clock, TimerHandle, Timers } from '../../base/env.js';
 import { timeoutMsMax } from '../../wire/limits.js';

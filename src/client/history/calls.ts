@@ -33,7 +33,8 @@ export function historyCalls(requester: Requester, options: WriteOptions): Histo
     request: EngineRequest & { readonly kind: Kind },
   ): Promise<EngineResponses[Kind]> =>
     responseOrThrow(await requester.call<Kind>(request, within()), request);
-  // Linearizable, so that a future revision is rejected immediately. A lagging node would wait for it.
+  // Read linearizably, so that a request for a future revision is rejected immediately. With a weaker read,
+  // the node would assume that it lags and wait for that revision.
   const newest = readAt(0);
   return {
     keyHistory: (key, revision, limit) =>

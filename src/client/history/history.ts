@@ -38,8 +38,8 @@ const differencesMax = 10_000;
 /** The number of concurrent reads. */
 const concurrentReads = 64;
 /**
- * The maximum number of deleted keys that each get their own range compare. Together with the ranges that
- * read the keys named in a conflict, they fit a transaction's range limit.
+ * The maximum number of deleted keys for which `undo` uses one range compare each. The rest of a
+ * transaction's range limit is reserved for the reads that name the changed keys in a CONFLICT error.
  */
 const deletedAloneMax = storeLimits.transactionRangesMax - namedKeysMax;
 

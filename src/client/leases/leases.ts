@@ -1,5 +1,5 @@
-// The leases of one client: grants and renews them, replaces lost ones for registrations, and revokes them on
-// close.
+// The leases of one client: grants and renews them, replaces the lost leases of `keepAlive` registrations,
+// and revokes them on close.
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -221,8 +221,8 @@ export class Leases {
   }
 
   /**
-   * Returns `undefined` if the random id is taken. `accept` takes ownership of the lease before `close` could
-   * miss it.
+   * Grants a lease with a random id, or returns `undefined` if that id is taken. `accept` is called while the
+   * grant is still tracked as in flight, so that a concurrent `close` cannot miss the lease.
    */
   async #tryToGrant<T>(
     ttlMs: number,
