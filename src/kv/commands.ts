@@ -45,8 +45,8 @@ export interface IdSessionHeader extends Sequenced {
 }
 
 /**
- * The log position of the command that opened a session. It distinguishes sessions that use the same slot at
- * different times.
+ * The epoch of a session: the log position of the command that opened it. It distinguishes sessions that hold
+ * the same slot (see `SessionSlot`) at different times.
  */
 export interface Epoch {
   /** The index of the log entry. */
@@ -55,7 +55,10 @@ export interface Epoch {
   readonly epochPosition: number;
 }
 
-/** The slot assigned to a session when it opens. It is returned to the client. */
+/**
+ * A slot is a small number that a session gets when it opens. It is returned to the client, whose later
+ * commands can name the session by slot instead of by its 16-byte id.
+ */
 export interface SessionSlot extends Epoch {
   /** The lowest slot that was free, from 0. */
   readonly slot: number;
@@ -63,7 +66,7 @@ export interface SessionSlot extends Epoch {
 
 /**
  * A slot, its epoch, and the first 8 bytes of the session id as two signed words. The id bytes are needed
- * because a cluster that has lost entries reuses their indexes, and therefore their epochs.
+ * because a cluster that has lost log entries reuses their indexes, so two sessions can have the same epoch.
  */
 export interface SlotClaim extends SessionSlot {
   readonly firstIdWord: number;
@@ -83,7 +86,7 @@ export interface SlotSessionHeader extends SlotClaim, Sequenced {}
 
 /**
  * The session header of a write. It identifies retries of the same write (Raft dissertation §6.3), even if
- * one copy names the session by id and another by slot.
+ * one attempt names the session by id and another by slot.
  */
 export type SessionHeader = IdSessionHeader | SlotSessionHeader;
 
@@ -255,8 +258,8 @@ export interface BeginRevisionsOperation {
 }
 
 /**
- * Raises the store's revision to at least the given revision (revision-gaps.ts). It has no effect if the
- * store's revision is already that high.
+ * Moves the store's revision forward to at least the given revision, without writing a key
+ * (revision-gaps.ts). It has no effect if the store's revision is already that high.
  */
 export interface RaiseRevisionOperation {
   readonly kind: 'raiseRevision';
@@ -286,7 +289,10 @@ export interface RevokeLeaseOperation {
   readonly leaseId: LeaseId;
 }
 
-/** Changes users, roles, tokens or the switch of access control: all of the changes in order, or none. */
+/**
+ * Changes users, roles or tokens, or enables or disables access control. Either all of the changes are
+ * applied in order, or none.
+ */
 export interface ChangeAccessOperation {
   readonly kind: 'changeAccess';
   readonly changes: readonly AccessChange[];
@@ -324,7 +330,10 @@ export type ClientOperation =
 
 /** The leader's record that it authorized a write while access control was on. */
 export interface Authorization {
-  /** The access revision of the table that allowed the write. The write is applied only while it is current. */
+  /**
+   * The access table's `accessRevision` when the leader allowed the write. The write is applied only if that
+   * number is still current.
+   */
   readonly accessRevision: number;
   readonly isRoot: boolean;
 }
@@ -533,7 +542,10 @@ export const kvLimits = {
   sessionAheadMsMax: 300_000,
   /** The number of open sessions, and therefore of slots. */
   sessionsMax: 10_000,
-  /** Results cached above `acknowledgedThrough` in one session, and how far sequences may run ahead of it. */
+  /**
+   * The most results that one session caches above `acknowledgedThrough`. It is also how far a sequence may
+   * run ahead of `acknowledgedThrough`.
+   */
   sessionWindow: 4_096,
   /** Estimated bytes of the whole session table. */
   sessionTableBytesMax: 64 * 1_048_576,

@@ -1,5 +1,6 @@
-// The size of the live keys and values, which the store quota limits. It is local knowledge and never affects
-// a result: a scan at one revision gives the base, and the writes since then give the change.
+// Tracks the size of the live keys and values, which the store quota limits. Each node computes the size for
+// itself, so it never affects a command's result. A scan at one revision gives the base size, and the writes
+// since then give the change.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';

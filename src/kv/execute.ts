@@ -1,5 +1,5 @@
-// Executes the commands of one entry in order: checks the session for a duplicate, runs the operation's rule,
-// and adds the outcome to the state hash (Raft dissertation §6.3).
+// Executes the commands of one log entry in order: checks the session for a duplicate, runs the operation's
+// implementation (its rule, in operations/), and adds the outcome to the state hash (Raft dissertation §6.3).
 //
 // A command is never executed twice. A command that waits for a range fetch leaves no trace, and a command
 // above the state's format level has no effect.
@@ -144,7 +144,9 @@ export class Executor {
   }
 
   /**
-   * The epoch of a session opened by the current command, or `undefined` if the format level has no slots.
+   * The epoch (the log position of the opening command) of a session that the current command opens.
+   * `undefined` if the format level has no session slots, the short numbers by which commands can name a
+   * session.
    */
   private epochOf(context: ApplyContext): Epoch | undefined {
     if (!this.isEnabled(context, 'sessionSlot')) return undefined;
@@ -152,9 +154,9 @@ export class Executor {
   }
 
   /**
-   * The leader has authorized the command, and that holds unless a right has been taken away since. A command
-   * without a stamp was admitted before `enable`. The rejection is not cached, so the leader can authorize the
-   * command again.
+   * The leader has authorized the command, and that authorization holds unless a right has been taken away
+   * since. A command without an `authorization` was admitted before access control was enabled. In both cases
+   * the rejection is not cached, so the leader can authorize the command again.
    */
   private checkAccess({ authorization, principal, session }: ClientCommand): Verdict {
     const { access, sessions } = this.scope.tables;

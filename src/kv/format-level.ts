@@ -139,7 +139,10 @@ function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
   }
 }
 
-/** Whether only software that supports `etcdLevel` can store or decode this value. */
+/**
+ * Whether the value exceeds the normal size limit, so that only software that supports `etcdLevel` can store
+ * or decode it.
+ */
 export function isLarge(value: Uint8Array): boolean {
   return value.length > kvLimits.valueBytesMax;
 }

@@ -1,10 +1,12 @@
 // Garbage collection of compacted history. Deletes every version superseded at or before the compacted
-// revision, and every tombstone up to it. It makes one pass in revision order, using the `G/` records of each
-// flush and scanning history where there are none.
+// revision, and every tombstone up to that revision. It makes one pass in revision order. Each flush writes
+// `G/` records that list the versions it superseded; the collector reads those records, and scans history
+// where there are none.
 //
-// Each node collects independently and invisibly. It never deletes a version that is live at the compacted
-// revision, and never goes beyond the compacted revision of the durable state. Where a compaction keeps the
-// changes of its revision, the revision before it counts as the compacted one here.
+// Each node collects independently, with no effect that clients can see. It never deletes a version that is
+// live at the compacted revision, and never goes beyond the compacted revision of the durable state. If a
+// compaction keeps the changes of its own revision, this file treats the revision before it as the compacted
+// revision.
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -100,7 +102,8 @@ export class GarbageCollector {
     const { slice, collectedThrough } = this;
     assert(slice !== undefined, 'no garbage collection batch was gathered');
     const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
-    // A restore or an interrupted removal may have left gaps beyond this slice.
+    // `begun` never decreases, because a restore or an interrupted collection may have left gaps in history
+    // beyond this slice.
     const begun = Math.max(this.stored.begun, slice.through);
     this.stored = { begun, done: isEmpty ? slice.through : collectedThrough };
     const { store, stored } = this;

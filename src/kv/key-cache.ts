@@ -1,13 +1,13 @@
-// The key cache: the latest state and value of recently used keys. It is stored in two flat arrays, because
-// as objects each key took 220 bytes, several times that until collected, and every garbage collection had to
-// visit them all.
+// The key cache: the head (latest metadata) and value of recently used keys. The cache is stored in two flat
+// arrays. As objects, each key took 220 bytes (several times as much until V8 freed the garbage), and every
+// V8 garbage collection had to visit all keys.
 //
 // The cache holds only the latest state of a key and never affects results: a state machine with an empty
-// cache, as after a restart, computes the same.
+// cache, as after a restart, computes the same results.
 //
 // Records are stored consecutively in a ring. The oldest are evicted unless they were used since the last
-// pass (the clock algorithm). A hash index maps each key to exactly one bucket. A full bucket evicts a key,
-// so keys chosen to collide only cause more store reads.
+// pass (the clock algorithm). A hash index maps each key to exactly one bucket of eight slots. A full bucket
+// evicts a key, so keys chosen to collide only cause more store reads.
 
 import {
   hasByteString,
@@ -43,8 +43,8 @@ const allowanceBytes = 4_096;
 /** A value larger than this fraction of the cache is always read from the store. */
 const valueShareMax = 1 / 32;
 /**
- * The initial size. Most stores are small, so the cache grows only when this is full or too small for a
- * value.
+ * The initial size of the cache. Most stores are small, so the cache grows only when it is full or too small
+ * for a value.
  */
 const initialBytesMax = 131_072;
 /**
@@ -177,7 +177,8 @@ class Ring {
     const { records, slots } = this;
     const before = this.find(key);
     if (before !== none) {
-      // Release the space of a large value, since the key may only be written from now on.
+      // Reuse the record only if little of it stays unused. This releases the space of a large value, which
+      // may never be read again.
       const spareBytes = wordAt(records, before) - length;
       if (spareBytes >= 0 && spareBytes <= allowanceBytes) return before;
       slots[this.lastSlot + 1] = 0;

@@ -45,8 +45,9 @@ const packedValueBytesMax = 1_024;
 /** The size of the pool of reusable blocks: 16 MiB. */
 const spareBlocksMax = 256;
 
-// Layout of a version in a block: u32 start of its `V/` record, u32 end of that record, its `L/` record
-// (whose checksum is added at flush time), then the `V/` record.
+// Layout of a version in a block: u32 start of its history (`V/`) record, u32 end of that record, its head
+// (`L/`) record, which holds the key's metadata and gets its checksum at flush time, and then the `V/`
+// record. records/schema.ts describes these records.
 const endAt = 4;
 const headAt = 8;
 
@@ -63,13 +64,13 @@ export class Memtable {
   private readonly blocks: Buffer[] = [];
   /** Bytes used in the last block. */
   private usedBytes = blockBytes;
-  // Three columns of one table, ascending by revision and sub.
+  // Three parallel arrays, sorted by revision and then by `sub`, the position of a write within its revision.
   private readonly revisions: Revision[] = [];
   private readonly subs: number[] = [];
   private readonly versions: StoredVersion[] = [];
   /** The newest version or tombstone of each key. */
   private readonly heads = new Map<ByteString, StoredVersion>();
-  /** Keys that have or had a tombstone, so the store may hold a `T/` record for them. */
+  /** Keys that have or had a tombstone, so the store may hold a tombstone (`T/`) record for them. */
   private readonly onceDeleted = new Set<ByteString>();
   /** Invariant: `sorted` and `unsorted` together are the keys of `heads`, each once. */
   private sorted: ByteString[] = [];
@@ -98,7 +99,10 @@ export class Memtable {
     this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
 
-  /** Notes that the key just added had a tombstone, whose `T/` record an earlier flush may have written. */
+  /**
+   * Records that the key just added had a tombstone. An earlier flush may have written the tombstone's `T/`
+   * record, which this memtable's flush must then delete.
+   */
   clearTombstone(key: ByteString): void {
     this.onceDeleted.add(key);
   }

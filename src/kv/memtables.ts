@@ -1,9 +1,9 @@
 // The stack of memtables over the store. It holds what is applied but not yet known to be durable. Entries go
-// into the active memtable, and a flush freezes it into one batch.
+// into the active memtable, and a flush freezes that memtable into one batch.
 //
-// A flushed memtable is dropped once no fetch that started before the batch became durable is open, because
-// such a fetch may have missed the batch. Memtables are dropped oldest first; otherwise an older one would
-// hide newer data.
+// A fetch (an asynchronous range read of the store) may miss a batch that was not yet durable when the fetch
+// started. A flushed memtable is therefore kept until all such fetches have ended. Memtables are dropped
+// oldest first; otherwise an older one would hide newer data.
 
 import { assert, defined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -25,10 +25,13 @@ import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
 import { decodeVersion, toRecord, verified } from './records/version-record.js';
 
-/** With keys of the largest size, this is 2 MiB. */
+/** The most keys that are remembered as absent. With keys of the largest size, they take 2 MiB. */
 const absentKeysMax = 512;
 
-/** Identifies an open fetch. It is released once the fetched records have been merged. */
+/**
+ * Identifies an open fetch, and keeps in memory the memtables that the fetch may need. A hold is released
+ * once the fetched records have been merged.
+ */
 export type Hold = number;
 
 /** The newest state of a key within a range. */
@@ -57,7 +60,8 @@ export class Memtables {
   /** All memtables, newest first: active, frozen, then durable. */
   private readonly memtables: Memtable[] = [this.activeMemtable];
   /**
-   * For each durable memtable, oldest first, the number of the first hold that does not need that memtable.
+   * For each durable memtable, oldest first: the number of the first hold that was opened after the memtable
+   * became durable, and so does not need it.
    */
   private readonly neededBefore: Hold[] = [];
   private readonly openHolds = new Set<Hold>();
@@ -147,8 +151,8 @@ export class Memtables {
   }
 
   /**
-   * The key's latest state: its live record, its tombstone, or `undefined` if it has neither. Reads the store
-   * at most twice.
+   * The key's head, which is its latest state without the value: its live record, its tombstone, or
+   * `undefined` if it has neither. Reads the store at most twice.
    */
   head(key: ByteString): Head | undefined {
     const cached = this.keys.get(key);
@@ -245,9 +249,9 @@ export class Memtables {
   }
 
   /**
-   * Merges the memtables over records fetched from `L/` and, where needed, `T/`, to give the latest state of
-   * the keys in a span. Both fetches must use the same limit and direction, and the caller must have opened a
-   * hold before them.
+   * Merges the memtables over fetched live-key (`L/`) records and, where needed, tombstone (`T/`) records, to
+   * give the latest state of the keys in a span. Both fetches must use the same limit and direction, and the
+   * caller must have opened a hold before them.
    */
   merge(
     span: KeySpan,

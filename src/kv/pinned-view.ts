@@ -1,8 +1,9 @@
 // Provides a consistent view of a store, for backups and Raft snapshots, without holding a LevelDB snapshot
-// (storage/leveldb/snapshot-gate.ts explains why). The applied record and the tables are overwritten in
-// place, so the view copies them into memory between two batches. History records never change, so the view
-// reads them from the store in short pages, up to the revision of the copied applied record. The view's owner
-// must suspend garbage collection of history until the view is closed, or expire the view first.
+// (storage/leveldb/snapshot-gate.ts explains why). The applied record (the store's applied index, revision
+// and hashes) and the tables (sessions, leases and so on) are overwritten in place, so the view copies them
+// into memory between two batches. History records never change, so the view reads them from the store in
+// short pages, up to the revision of the copied applied record. The view's owner must suspend garbage
+// collection of history until the view is closed, or expire the view first.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';

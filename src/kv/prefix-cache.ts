@@ -16,7 +16,10 @@ const depthMax = 16;
 const prefixesMax = 1_024;
 /** A prefix with more keys is read from the store. */
 const keysMax = 128;
-/** The total size of keys and prefixes. A key counts once under each of its cached prefixes. */
+/**
+ * The limit on the total size of cached keys and prefixes. A key counts once under each of its cached
+ * prefixes.
+ */
 const bytesMax = 1_048_576;
 /** The estimated overhead per key or prefix on Node 20. */
 const overheadBytes = 64;

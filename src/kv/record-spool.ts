@@ -1,6 +1,7 @@
-// Holds a sorted in-memory copy of store records, which a pinned view uses for its tables. Each page of
-// records is packed into one buffer outside V8's heap, because the tables may have a million small records.
-// The table limits (`kvLimits`) bound the size of the copy.
+// Holds a sorted in-memory copy of store records. A pinned view (pinned-view.ts), from which backups and
+// snapshots are read, keeps its copy of the tables here. Each page of records is packed into one buffer
+// outside V8's heap, because the tables may have a million small records. The table limits (`kvLimits`) bound
+// the size of the copy.
 
 import { assert } from '../base/assert.js';
 import { writeByteString, type ByteString } from '../base/bytes.js';

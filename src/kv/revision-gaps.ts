@@ -23,8 +23,8 @@ export function roundUpToStep(revision: Revision): Revision {
 }
 
 /**
- * Whether a raise or `beginRevisions` may have skipped this revision and those directly before it. If so, history may have no
- * records for them.
+ * Whether `raiseRevision` or `beginRevisions` may have skipped this revision and those directly before it. If
+ * so, history may have no records for them.
  */
 export function mayEndGap(revision: Revision): boolean {
   return revision === 1 || (revision > 0 && revision % revisionStep === 0);
@@ -32,8 +32,8 @@ export function mayEndGap(revision: Revision): boolean {
 
 /**
  * Returns the amount to add to `revision`, the last known revision of a lost cluster, so that the sum exceeds
- * every revision that the lost cluster may have issued. That cluster may itself have been restored, and its
- * revisions raised, after `revision`. Only the wall clock bounds such a raise, so the sum also exceeds
+ * every revision that the lost cluster may have issued. After `revision`, that cluster may itself have been
+ * restored, which made its revisions jump. Only the wall clock bounds such a jump, so the sum also exceeds
  * `revisionStep` revisions for every second since 1970. A time after the year 2106 is treated as 2106, which
  * leaves half of all revision numbers unused.
  */

@@ -278,8 +278,9 @@ export class StateMachine {
   }
 
   /**
-   * Loads the applied record and the tables. Fails with CORRUPT for corrupt records or a newer record layout,
-   * and with FORMAT for an unsupported format level, which is not corruption.
+   * Loads the applied record (the store's applied index, revision and hashes) and the tables. Fails with
+   * CORRUPT for corrupt records or a newer record layout, and with FORMAT for an unsupported format level,
+   * which is not corruption.
    */
   load(done: Done): void {
     assert(!this.loaded, 'the state machine was already loaded');
@@ -330,7 +331,10 @@ export class StateMachine {
     provideTo(this.context, range, records);
   }
 
-  /** A session's slot, for the responses to the last applied entry; `undefined` if it has none. */
+  /**
+   * A session's slot, the short number by which later commands can name the session. It is for the responses
+   * to the last applied entry. `undefined` if the session has none.
+   */
   slotOf(sessionId: SessionId): SessionSlot | undefined {
     assert(this.context === undefined, 'cannot look up a slot while an entry is partly applied');
     return this.tables.sessions.slotOf(sessionId);
@@ -536,7 +540,7 @@ export class StateMachine {
   /**
    * Detects at startup that the newest history records are missing, which would otherwise be noticed only
    * when they are read. Every revision has a record, unless the revision is at or below `removed` or was
-   * skipped by a raise.
+   * skipped on purpose (revision-gaps.ts).
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {

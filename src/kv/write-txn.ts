@@ -92,8 +92,8 @@ export class WriteTxn {
   }
 
   /**
-   * Writes a version of a key. `known` is the key's previous state, from `Memtables.head`. `leaseId` is a
-   * lease that can accept the key, or 0 for none.
+   * Writes a version of a key. `known` is the key's previous state (its head), from `Memtables.head`.
+   * `leaseId` is a lease that can accept the key, or 0 for none.
    */
   put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
     const previous = this.isCompactedTombstone(known) ? undefined : known;

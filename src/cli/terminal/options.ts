@@ -188,7 +188,10 @@ export function millisecondsOf(text: string): number {
   return Math.round(Number(number) * (unitsMs.get(unit ?? '') ?? Number.NaN));
 }
 
-/** As `parseDuration`, but a bare number is milliseconds. Scripts rely on this in `--timeout` and `--consistency`. */
+/**
+ * As `parseDuration`, but a bare number is milliseconds. Scripts rely on this in `--timeout` and
+ * `--consistency`.
+ */
 export function parseDurationOrMilliseconds(text: string): number {
   return parseDuration(/^\d+(?:\.\d+)?$/.test(text) ? `${text}ms` : text);
 }

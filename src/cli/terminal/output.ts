@@ -127,7 +127,10 @@ export async function endProcess(code: number): Promise<never> {
   process.exit(code);
 }
 
-/** Ends the process quietly when the reader of stdout or stderr is gone, but see `requireCompleteOutput`. */
+/**
+ * Ends the process quietly when the reader of stdout or stderr is gone, unless `requireCompleteOutput` was
+ * called.
+ */
 export function endOnBrokenPipe(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {

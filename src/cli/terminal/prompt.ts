@@ -11,7 +11,7 @@ export async function ask(question: string): Promise<string> {
 /** Like `ask`, but does not echo or trim the line. */
 export async function askSecret(question: string): Promise<string> {
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
-  // This turns the terminal's echo off, so it comes before the question.
+  // Creating the interface turns the terminal's echo off, so do it before printing the question.
   const terminal = createInterface({ input: process.stdin, output, terminal: true, historySize: 0 });
   process.stderr.write(question);
   const line = await readLine(terminal, '');

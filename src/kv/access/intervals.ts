@@ -1,4 +1,5 @@
-// Turns grants into the key ranges that they cover, and merges those into sorted intervals.
+// Key ranges for access control: turns a role's grants into the key ranges that they cover, and merges those
+// ranges into sorted intervals.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KeySpan } from '../commands.js';
@@ -9,7 +10,10 @@ const reserved = { start: 'kvorum/', end: 'kvorum0' } as const;
 /** The smallest possible key, since keys are never empty. */
 const firstKey = '\0';
 
-/** The keys in which a user's retried HTTP requests are recorded. Every user may read and write its own. */
+/**
+ * The keys under which a user's retried HTTP requests are recorded. Every user may read and write its own
+ * records.
+ */
 export function ownRequestsOf(user: string): KeySpan {
   return { start: `${reserved.start}requests/${user}/`, end: `${reserved.start}requests/${user}0` };
 }
@@ -65,7 +69,7 @@ export class Intervals {
     return this.starts.map((start, at) => ({ start, end: this.ends[at] }));
   }
 
-  /** Whether every key of the range lies in the union. That holds for a range without keys. */
+  /** Whether every key of the range lies in the union. An empty range is always covered. */
   covers({ start, end }: KeySpan): boolean {
     const at = this.lastStartingBy(start);
     if (at >= 0) {

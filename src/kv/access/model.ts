@@ -64,12 +64,18 @@ export interface Token {
   readonly isLogin: boolean;
 }
 
-/** The switch and the counters of the access table. */
+/** Whether access control is enabled, and the counters of the access table. */
 export interface AccessState {
   readonly isEnabled: boolean;
-  /** Rises with each change of the switch, a user or a role. Compare-and-set uses it. */
+  /**
+   * Increases when access control is enabled or disabled, and when a user or a role changes. Compare-and-set
+   * on the table compares this number.
+   */
   readonly version: number;
-  /** Rises on `enable` and whenever a right or a token is taken away. Writes are stamped with it. */
+  /**
+   * Increases on `enable` and whenever a right or a token is taken away. The leader records this number in
+   * each write that it authorizes, and the write is applied only if the number is unchanged.
+   */
   readonly accessRevision: number;
 }
 
@@ -127,10 +133,10 @@ export const accessLimits = {
   usersMax: 10_000,
   rolesMax: 1_000,
   roleGrantsMax: 100,
-  /** Every stored role, and `root`. */
+  /** The most roles of one user: enough for every stored role plus `root`. */
   userRolesMax: 1_001,
   tokensMax: 100_000,
-  /** Login tokens of one user. A further login ends the oldest. */
+  /** The most login tokens of one user. A further login revokes the oldest token. */
   userLoginsMax: 1_000,
   loginLifeMs: 3_600_000,
   /** The encoded size of all users and roles. */
@@ -138,7 +144,10 @@ export const accessLimits = {
   /** Changes in one command. */
   changesMax: 32_000,
   nameLengthMax: 64,
-  /** A bound of a grant. A range may end just after a key of the greatest length. */
+  /**
+   * The length limit of a grant's start or end key. It is one more than the key limit, because a range may
+   * end just after a key of the greatest length.
+   */
   boundBytesMax: 4_097,
   noteBytesMax: 255,
   tokenIdDigits: 16,

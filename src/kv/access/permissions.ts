@@ -1,4 +1,5 @@
-// What each user may do, compiled from its roles and cached. The cache never affects a result.
+// Computes what each user may do under access control, from the user's roles, and caches it. The cache never
+// affects a result.
 
 import type { KeySpan, PrincipalName } from '../commands.js';
 import { Intervals, ownRequestsOf, spansOf } from './intervals.js';
@@ -24,7 +25,7 @@ export interface UserPermissions {
 interface Compiled extends UserPermissions {
   /** The stored roles that it was compiled from. */
   readonly roles: readonly Role[];
-  /** The last version of the table at which it was known to be current. */
+  /** The last version of the access table at which these permissions were known to be current. */
   version: number;
 }
 
@@ -58,7 +59,8 @@ export class Permissions {
     if (cached?.version === version) return cached;
     if (principal === requestSweeper) return sweeperPermissions;
     const user = this.table.users.get(userNameOf(principal) ?? '');
-    // Items are immutable, so a change to another user or role costs no compilation.
+    // Users and roles are immutable objects, so comparing them by identity shows whether the cached
+    // permissions still hold. A change to another user or role then causes no recompilation.
     const isCurrent =
       cached !== undefined &&
       cached.user === user &&
@@ -74,7 +76,7 @@ export class Permissions {
 
   /** `user` must be in the table. */
   ofUser(user: User): UserPermissions {
-    // The cache is keyed by principal, and this is the shortest one that stands for the user.
+    // The cache is keyed by principal, and `/user/<name>` is the shortest principal that stands for the user.
     return this.of(`/user/${user.name}`) ?? this.compile(user);
   }
 

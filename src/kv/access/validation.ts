@@ -1,5 +1,5 @@
-// Validates access changes on their own, without the table. Clients check their arguments with it, and nodes
-// check every change that they decode.
+// Validates changes to users, roles and tokens as far as that is possible without the access table. Clients
+// check their arguments with these functions, and nodes check every change that they decode.
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,7 +14,7 @@ import {
   type User,
 } from './model.js';
 
-/** The rule for names in certificates, so that every user can have one. */
+/** The same rule as for names in certificates, so that every user can have a certificate. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const tokenIdPattern = /^[0-9a-f]{16}$/;
 
@@ -32,7 +32,7 @@ export function checkAccessName(name: string, what: 'user' | 'role'): void {
   );
 }
 
-/** Throws `INVALID_ARGUMENT` for a change that no table accepts. */
+/** Throws `INVALID_ARGUMENT` for a change that is invalid whatever the access table holds. */
 export function checkAccessChange(change: AccessChange): void {
   switch (change.kind) {
     case 'enable':

@@ -1,6 +1,6 @@
-// Reads the contents of a backup from a store view: either all history with its revision timestamps, or only
-// the current versions. It verifies every record's checksum, reads only on demand, and holds at most one
-// page.
+// Reads the contents of a backup from a store view (a consistent state of the store at one log index): either
+// all history with its revision timestamps, or only the current versions. It verifies every record's
+// checksum, reads only on demand, and holds at most one page.
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -59,8 +59,8 @@ export class BackupStateReader {
   }
 
   /**
-   * Must be called first. Fails with `CORRUPT` if the applied record is missing or corrupt, or with a store
-   * error.
+   * Must be called first. Fails with `CORRUPT` if the applied record (the store's metadata, `M/applied`) is
+   * missing or corrupt, or with a store error.
    */
   readState(done: (error: Error | undefined, state: SavedState | undefined) => void): void {
     readViewState(this.view, (error, found) => {
@@ -88,7 +88,7 @@ export class BackupStateReader {
       'the backup reader was used before its header was read, or after it finished',
     );
     const items = this.accessPages.shift();
-    // The read makes the callback asynchronous.
+    // The result of this read is unused. The read only makes the callback asynchronous.
     if (items !== undefined) {
       return view.fetchRange(prefixRange(accessPrefix, '', 1), (error) =>
         done(error, error ? undefined : { kind: 'access', items }),
@@ -115,8 +115,9 @@ export class BackupStateReader {
   }
 
   /**
-   * An empty revision 1 (`beginRevisions`) counts as compacted. A restore shifts it to a number at which a gap
-   * in history would otherwise mean corruption.
+   * The compacted revision to record in the backup. If revision 1 is empty (`beginRevisions`), it counts as
+   * compacted. A restore renumbers the revisions, and at its new number the empty revision would otherwise
+   * look like a corrupt gap in history.
    */
   private compactedRevisionOf(applied: AppliedRecord, removal: GcProgress): Revision {
     const compacted = Math.max(applied.compactedRevision, removal.begun);

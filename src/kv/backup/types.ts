@@ -20,9 +20,9 @@ export interface SavedVersion extends HistoryPosition {
   readonly leaseId: LeaseId;
 }
 
-/** A user, a role or the switch of access control. */
+/** A user, a role, or the state record that says whether access control is enabled. */
 export interface SavedAccessItem {
-  /** `r` and the name of a role, `s` for the switch, or `u` and the name of a user. */
+  /** `r` and the name of a role, `s` for the state record, or `u` and the name of a user. */
   readonly name: ByteString;
   /** In the encoding of access/encoding.ts. */
   readonly bytes: Uint8Array;

@@ -38,13 +38,13 @@ import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
 /**
- * The minimum amount by which a restore raises revisions. No cluster writes this many revisions after its
+ * The minimum amount that a restore adds to every revision. No cluster writes this many revisions after its
  * last backup.
  */
 export const revisionsRaisedByMin = lossMarginMin;
 /**
- * A restore raises revisions by a multiple of this number, which is more revisions than a cluster can write
- * in a second.
+ * The amount that a restore adds to revisions is a multiple of this number, which is more revisions than a
+ * cluster can write in a second.
  */
 export const secondRevisions = revisionStep;
 /**
@@ -69,9 +69,9 @@ interface RestoredChange extends KeyChange {
 }
 
 /**
- * Call `take` for each part in order, then `endLeases` until it returns false, then `end`. The batch may be
- * taken after any of these calls, and must then be written before the next call. Every call throws `CORRUPT`
- * if the backup is incomplete.
+ * Call `take` for each part in order, then `endLeases` until it returns false, then `end`. `takeBatch` may be
+ * called after any of these calls, and its batch must then be written before the next call. Every call throws
+ * `CORRUPT` if the backup is incomplete.
  */
 export class RestoreWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
@@ -219,7 +219,8 @@ export class RestoreWriter {
   }: SavedVersion): void {
     this.lastRevision = revision;
     const hash = deleted ? none : hashRecord(key, value, createRevision, revision, version, leaseId);
-    // Field by field, because spreading is ten times slower and this runs for every version.
+    // The fields are listed one by one, because object spread is ten times slower and this runs for every
+    // version.
     const raised: SavedVersion = {
       revision: revision + this.raisedBy,
       sub,
@@ -233,7 +234,10 @@ export class RestoreWriter {
     this.write(raised, hash);
   }
 
-  /** Makes the version the head of its key. `savedHash` is its hash in the original cluster. */
+  /**
+   * Makes the version the head (latest state) of its key. `savedHash` is the version's hash in the original
+   * cluster.
+   */
   private write(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = none): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
     const known = this.changes.get(key);
@@ -315,7 +319,7 @@ export class RestoreWriter {
 
   /** The state of a key before the batch. */
   private storedHead({ key, deleted, version }: SavedVersion): Head | undefined {
-    // A key that is being created can only have a tombstone.
+    // A key that is being created has no live record, so only its tombstone needs to be looked up.
     if (deleted || version > 1) {
       const live = this.store.getSync(liveKey(key));
       if (live !== undefined) return decodeLive(live, liveKey(key));

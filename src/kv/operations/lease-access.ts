@@ -10,7 +10,10 @@ import type { Tables } from '../tables/index.js';
 import type { Lease, LeaseTable } from '../tables/leases.js';
 import { isOwner, isShared, mayUse } from '../tables/owner.js';
 
-/** The lease table as the keys of one command are attached through it. */
+/**
+ * Returns the lease check that one command uses to attach keys. While access control is on, it also checks
+ * the sender's rights, once per lease.
+ */
 export function attachmentsOf({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
   if (!access.state.isEnabled) return leases;
   const allowed = new Set<LeaseId>();

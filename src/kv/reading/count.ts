@@ -118,7 +118,7 @@ class KeyCounter {
   }
 }
 
-/** The number of `L/` records whose key is below `key`. */
+/** The number of fetched live-key (`L/`) records whose key is below `key`. */
 function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
   let [low, high] = [0, stored.length];
   while (low < high) {

@@ -42,7 +42,10 @@ export interface ChangesPage {
 
 type Done = (error: Error | undefined, page: ChangesPage) => void;
 
-/** The versions of one key, and their value bytes, read in one slice. A single larger value is allowed. */
+/**
+ * The most versions of one key, and the most value bytes, that one slice reads. A single larger value is
+ * allowed.
+ */
 const stepsMax = 16;
 const sliceBytes = 65_536;
 
@@ -52,7 +55,8 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
   let last: Version | undefined;
   let nextBytes = 0;
   const read = (): void => {
-    // Read again for each slice, because older versions may have been garbage-collected meanwhile.
+    // Read the compacted revision again for each slice, because older versions may have been
+    // garbage-collected since the last slice.
     const compacted = source.compactedRevision();
     let position =
       last === undefined

@@ -33,7 +33,10 @@ export interface RangePage {
   readonly more: boolean;
 }
 
-/** Decoding this many keys takes far less than one time slice of the event loop. */
+/**
+ * The most keys in one slice of a scan. Decoding this many keys takes far less than one time slice of the
+ * event loop.
+ */
 export const sliceKeysMax = 500;
 
 /** See `StateMachine.range`. */

@@ -110,7 +110,11 @@ function completeRevisions(versions: readonly Version[], reached: HistoryPositio
   return first <= 0 ? undefined : { versions: versions.slice(0, first), through: reached.revision - 1 };
 }
 
-/** Tombstones of the pruned revision itself may be gone, so that revision cannot be read in part. */
+/**
+ * Returns `COMPACTED` if history after the position may be incomplete. The pruned revision is the last one
+ * whose changes may have been garbage-collected. Its own tombstones may be gone, so a read cannot start
+ * inside it.
+ */
 function compactedSince(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
   const from = sub === subMax ? revision : revision - 1;
   return revisionError(from, source.newestRevision(), source.prunedRevision());

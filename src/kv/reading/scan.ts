@@ -49,8 +49,8 @@ export interface ScanSource {
 }
 
 /**
- * Called for each record in order. `version` is set if the plan wants values. `head` is meaningless if the
- * plan wants nothing. Returning `false` ends the scan.
+ * Called for each record in order. `version` is set if `ScanPlan.wants` is `'values'`. `head`, the key's
+ * metadata, is meaningless if `wants` is `'nothing'`. Returning `false` ends the scan.
  */
 export type Visit = (key: ByteString, head: Head, version: Version | undefined) => boolean;
 
@@ -135,9 +135,10 @@ class Scan {
     const { sliceKeys, reverse, revision } = this.plan;
     const { start, end } = this.remaining;
     const hold = memtables.openHold();
-    // A key that existed at the revision may have only a tombstone in the store by now. Unflushed and future
-    // deletions stay in the memtables while the hold is open. If they are the only ones after the revision,
-    // skip the stored tombstones, which are numerous where keys churn, as under a lock.
+    // A key that existed at the scan's revision may have been deleted since, so that the store has only its
+    // tombstone. Deletions that are not flushed yet, and future ones, stay in the memtables while the hold is
+    // open. If every write after the revision is still unflushed, the stored tombstones are therefore not
+    // needed. Skip them, because they are numerous where keys churn, as under a lock.
     const isWritten = revision + 1 < (memtables.unflushedFrom ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
     const merged = (

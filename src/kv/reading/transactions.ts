@@ -45,8 +45,8 @@ const pageRecordsMax = 1_000;
  * Reads the step results of an executed transaction. Plain puts have none.
  *
  * A transaction that reuses the sequence number of another write gets that write's result without being
- * executed. With `verifiesDeletes`, its deletes then count only keys that the other write has deleted, so that
- * write access alone cannot count existing keys.
+ * executed. Its delete steps would then report how many keys exist, even to a user who has only write access.
+ * With `verifiesDeletes`, delete steps count only the keys that the other write really deleted.
  */
 export function* readStepResults(
   operation: TransactionOperation,
@@ -54,7 +54,8 @@ export function* readStepResults(
   readNow: ReadNow,
   verifiesDeletes = false,
 ): Reading<StepResult[]> {
-  // A transaction without writes has no revision of its own, and a result without a path is not a transaction's.
+  // The revision before the transaction is normally `revision - 1`. It is `revision` itself if the
+  // transaction wrote nothing, or if the result has no path and so belongs to another kind of write.
   const before = count === 0 || path === undefined ? revision : revision - 1;
   const results = new Results(before, revision, new Reader(readNow), verifiesDeletes);
   return yield* results.of(stepsOn(operation, path ?? ''));
@@ -106,7 +107,10 @@ function* evaluate(reader: Reader, compare: Compare, revision: Revision): Readin
 
 type Selection = Omit<RangeStep, 'kind'>;
 
-/** Enforces the read limits for a read-only transaction, which has no plan that counted its reads. */
+/**
+ * Enforces the read limits for a read-only transaction. A transaction that writes has its reads counted
+ * during planning (operations/transactions/plan.ts) instead.
+ */
 class Budget {
   private readonly count = new KeyCount(true);
   /** Set once the compares are done. All further reads go into the response. */
@@ -256,7 +260,10 @@ class Results {
     return count;
   }
 
-  /** The record that a stamped put created. It follows from the revision and the earlier steps, without a read. */
+  /**
+   * The record that a `putStamped` step created under its sequential key. It follows from the revision and
+   * the earlier steps, without a read.
+   */
   private stamped({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
     const key = sequentialKey(prefix, this.after, this.changed);
     this.put.add(key);

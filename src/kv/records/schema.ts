@@ -40,7 +40,8 @@ import type { HistoryPrefix, StoreRange } from '../store.js';
  */
 const storeFormatVersion = 6;
 /**
- * The version of an applied record without compaction fields. It is written as long as those fields are 0.
+ * The format version of an applied record (`M/applied`) without compaction fields. This version is written as
+ * long as those fields are 0.
  */
 const plainFormatVersion = 5;
 /** The version of an applied record with flags. It is written only while a flag is set. */
@@ -66,7 +67,10 @@ export interface Head {
   readonly hashLow: number;
   /** The number of the key's versions and tombstones, including this one. */
   readonly historyLength: number;
-  /** Skip-list links to old versions (skip-list.ts). Empty in a version read from `V/`. */
+  /**
+   * The key's milestones: skip-list links from the head to old versions (skip-list.ts). Empty in a version
+   * read from `V/`.
+   */
   readonly milestones: readonly SkipLink[];
 }
 
@@ -120,7 +124,7 @@ export function prunedRevisionOf({ compactedRevision, keepsCompactedChanges }: A
 
 /**
  * The progress of garbage collection in a store. Tombstones and versions superseded through revision `done`
- * are gone. Those after `done` and through `begun` are either all gone or all present.
+ * are gone. Those superseded after `done` and through `begun` are either all gone or all present.
  */
 export interface GcProgress {
   readonly begun: Revision;
@@ -476,8 +480,8 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
 }
 
 /**
- * Throws CORRUPT, even if another version of kvorum wrote the record, since the snapshot can be received
- * again.
+ * Throws CORRUPT for an invalid record. That includes a record from another version of kvorum, which is
+ * harmless to reject because the snapshot can be received again.
  */
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);

@@ -1,7 +1,8 @@
 // A skip list over each key's history, which reaches any old version in logarithmically many reads. A key's
-// versions and tombstones are numbered from 1. A version whose number is a multiple of 8, 64 and so on also
-// links to the previous multiple of each. The key's head links to the latest multiple of each power; these
-// links are its milestones. The list depends only on history, so it is the same on all replicas.
+// versions and tombstones are numbered from 1. A version whose number is a multiple of a power of 8 (8, 64
+// and so on) also links to the previous multiple of that power. The key's head, the record of its latest
+// state, links to the latest multiple of each power; these links are called its milestones. The list depends
+// only on history, so it is the same on all replicas.
 
 import type { Revision } from '../commands.js';
 

@@ -1,5 +1,5 @@
-// Encodes the `V/` records: each version or deletion of a key, with a link to its predecessor. Every read
-// from the store verifies the checksum, so a corrupt version is never returned.
+// Encodes the history (`V/`) records of the store: each version or deletion of a key, with a link to its
+// predecessor. Every read from the store verifies the checksum, so a corrupt version is never returned.
 
 import {
   asBuffer,
@@ -74,8 +74,8 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
 }
 
 /**
- * Reads what `writeVersion` wrote for `head`, and copies the value. It verifies nothing, so the bytes must
- * not have left this process.
+ * Reads what `writeVersion` wrote, given `head`, the metadata of that version, and copies the value. It
+ * verifies nothing, so the bytes must not have left this process.
  */
 export function readVersion(source: Buffer, at: number, head: Head): Version {
   const { historyLength, valueBytes } = head;
@@ -147,7 +147,8 @@ export function decodeVersion(
   const hash = deleted
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, leaseId);
-  // Field by field, because spreading is ten times slower and this runs for every record read.
+  // The fields are listed one by one, because object spread is ten times slower and this runs for every
+  // record read.
   const found: Version = {
     deleted,
     modRevision: revision,
@@ -191,7 +192,10 @@ export function verified(head: Head, version: Version): Version {
   );
 }
 
-/** Returns `version` as the new head of a key that had these milestones. */
+/**
+ * Returns `version` as the new head of a key. `milestones` are the skip-list links (skip-list.ts) of the
+ * key's previous head.
+ */
 export function newestOf(version: Version, milestones: readonly SkipLink[]): Version {
   const { historyLength, modRevision, sub, valueBytes } = version;
   const after = milestonesAfter(historyLength, milestones, modRevision, sub, valueBytes);

@@ -1,6 +1,6 @@
 // Copies a store into an empty store in the same way as a snapshot transfer. It reads history and the tables,
 // derives the live records and tombstones from history, and verifies the result against the hashes in the
-// applied record.
+// applied record (the store's metadata, `M/applied`).
 
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';

@@ -1,7 +1,8 @@
-// Determines which versions were current at a pinned revision, while the store keeps changing. For a key that
-// was written after that revision, the lookup follows the key's chain of versions backwards. The chain is cut
-// if the key was deleted, the deletion was compacted, and the key was created again. For such keys the lookup
-// starts from the deletion record instead, which is still in history because garbage collection is suspended.
+// For backups and store copies, determines which versions were current at a fixed (pinned) revision while the
+// store keeps changing. For a key that was written after that revision, the lookup follows the key's chain of
+// versions backwards. The chain is cut if the key was deleted, the deletion was compacted, and the key was
+// created again. For such keys the lookup starts from the deletion record instead, which is still in history
+// because garbage collection is suspended.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';

@@ -1,5 +1,6 @@
-// Reads a store view as snapshot chunks: history after a position, then the tables. It reads only on demand
-// and holds at most one page beyond the chunk being filled.
+// Reads a store view (a consistent state of the store at one log index) as the chunks of a Raft snapshot:
+// history after a position, then the tables. It reads only on demand and holds at most one page beyond the
+// chunk being filled.
 
 import { assert, defined } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -27,7 +28,9 @@ import type { TableKind } from '../tables/table.js';
 /** The metadata of a store view. */
 export interface ViewState {
   readonly applied: AppliedRecord;
-  /** The encoded applied record, as it is sent. */
+  /**
+   * The encoded applied record (`M/applied`: the store's applied index, revision and hashes), as it is sent.
+   */
   readonly record: StoreRecord;
   /** The garbage collection progress of the view's history. */
   readonly removal: GcProgress;
@@ -39,7 +42,7 @@ export interface ChunkLimits {
   readonly recordsMax: number;
 }
 
-/** Processing a page of this size takes about half a millisecond. */
+/** The size limit of one store read. Processing a page of this size takes about half a millisecond. */
 const pageBytesMax = 65_536;
 
 export class SnapshotReader {

@@ -1,5 +1,6 @@
-// Prepares a staging store to resume receiving a snapshot. Wherever a crash interrupted it, the store is left
-// with history through some position and its content hash, but no table records and no applied record.
+// Prepares a staging store, the store into which a snapshot is received, to resume the transfer. Wherever a
+// crash interrupted the transfer, preparation leaves the store with history through some position and the
+// content hash of that history, but with no table records and no applied record (`M/applied`).
 //
 // The recorded position is trusted only if the store's last history record confirms it. A transfer is not
 // resumed if the new sender has garbage-collected different records than the previous one.
@@ -164,8 +165,8 @@ function verifyProgress(
 }
 
 /**
- * Deletes the leftovers of an interrupted batch. They would otherwise remain if the next sender has collected
- * them.
+ * Deletes the history records that an interrupted batch left behind. If the next sender has garbage-collected
+ * those records, nothing would overwrite or remove them.
  */
 function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done: Done): void {
   store.fetchRange(historyPage(position, Number.MAX_SAFE_INTEGER - 1), (error, records) => {

@@ -1,6 +1,7 @@
-// Builds a store from a snapshot. A snapshot is a store's history (`V/`) in ascending order, then its table
-// records, then its applied record. `L/` and `T/` are not sent: they are derived from history, exactly as the
-// state machine would have written them.
+// Builds a store from a snapshot. A snapshot is a store's history (`V/` records) in ascending order, then its
+// table records, then its applied record (the applied index, revision and hashes). The heads, which hold the
+// latest state of each live (`L/`) or deleted (`T/`) key, are not sent: they are derived from history,
+// exactly as the state machine would have written them.
 //
 // Each record must continue the history so far: revisions are consecutive and each version links to its
 // predecessor, except in the garbage-collected part, which ends at a known revision. The snapshot is accepted
@@ -133,7 +134,7 @@ export class SnapshotWriter {
     return operations;
   }
 
-  /** Accepts table records in ascending order. All must come from the same view. */
+  /** Accepts table records in ascending order. All must come from the same state of the sender's store. */
   takeTables(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'table records arrived after the end of the snapshot');
     const operations: StoreOperation[] = [];
@@ -154,9 +155,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * Accepts the applied record of the view that sent the tables and the end of history. Throws `CORRUPT`,
-   * with `details.expected` and `details.found`, if the received records do not match it, and `FORMAT` if its
-   * format level is unsupported.
+   * Accepts the applied record, which must come from the same state of the sender's store as the tables and
+   * the end of history. Throws `CORRUPT`, with `details.expected` and `details.found`, if the received
+   * records do not match the applied record, and `FORMAT` if its format level is unsupported.
    */
   takeEnd(records: readonly StoreRecord[]): SnapshotEnd {
     const [record] = records;
@@ -245,8 +246,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * The milestones of the head that `version` replaces. Returns `undefined` if the version does not link to
-   * that head and compaction does not explain the difference.
+   * The milestones (skip-list links, see records/skip-list.ts) of the head that `version` replaces. Returns
+   * `undefined` if the version does not link to that head and compaction does not explain the difference.
    */
   private milestonesBefore(
     pending: PendingBatch,
@@ -293,7 +294,8 @@ export class SnapshotWriter {
 
   /** The state of a key before the batch. */
   private storedHead({ key, previousRevision }: Version): Head | undefined {
-    // A key without a predecessor is new, so it can only have a compacted tombstone.
+    // A version without a predecessor creates its key, so the store can hold at most a compacted tombstone
+    // for that key.
     if (previousRevision !== 0) {
       const live = this.store.getSync(liveKey(key));
       if (live !== undefined) return decodeLive(live, liveKey(key));
@@ -330,7 +332,7 @@ function versionAfter(
 
 /**
  * Whether `here` may directly follow `position` in history. Any records missing between them must have been
- * garbage-collected, or their revisions skipped by a raise.
+ * garbage-collected, or their revisions skipped on purpose (revision-gaps.ts).
  */
 function isNext(position: HistoryPosition, here: HistoryPosition, removedThrough: Revision): boolean {
   const isSameRevision = here.revision === position.revision && position.revision !== 0;

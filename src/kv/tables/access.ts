@@ -35,7 +35,10 @@ const defaultShares = { sessions: kvLimits.sessionsMax / 4, leases: kvLimits.lea
 
 export class AccessTable implements ReplicatedTable, AccessView {
   readonly hash = new ContentHash();
-  /** Tokens expire by the wall clock, so nodes check that when a token is used. */
+  /**
+   * The table has no deadline: tokens expire by the wall clock, so nodes check a token's expiry when it is
+   * used.
+   */
   readonly nextDeadlineMs = undefined;
   state = initialState;
   readonly users = new Map<string, User>();
@@ -60,7 +63,10 @@ export class AccessTable implements ReplicatedTable, AccessView {
     return [...(this.tokensByUser.get(user) ?? [])];
   }
 
-  /** How many sessions or leases the principal may hold. There is no share while access control is off. */
+  /**
+   * How many sessions or leases the principal may hold. There is no per-user limit while access control is
+   * off.
+   */
   shareOf(principal: PrincipalName | undefined, what: keyof typeof defaultShares): number {
     if (!this.state.isEnabled) return Infinity;
     return this.users.get(userNameOf(principal) ?? '')?.limits[what] ?? defaultShares[what];

@@ -1,6 +1,7 @@
-// Stores the deadlines of renewed leases in shared pages. With one record per lease, writing the renewals of
-// 50,000 leases with a 5 s TTL took a tenth of a CPU on every node. Like all table state, a lease's page
-// depends only on the entries. Bounded by `pageCount` and `pageLeasesMax`.
+// Stores the deadlines of renewed leases in pages, which are store records that many leases share. With one
+// record per lease, writing the renewals of 50,000 leases with a 5 s TTL took a tenth of a CPU on every node.
+// Like all table state, the page of a lease depends only on the log entries. `pageCount` and `pageLeasesMax`
+// bound the number and size of the pages.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { LeaseId } from '../commands.js';

@@ -8,12 +8,15 @@ import { userNameOf } from '../access/model.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { corrupt } from '../records/schema.js';
 
-/** Starts the owner of a shared lease, which every principal may use. No identity starts with it. */
+/**
+ * The prefix of the owner of a shared lease, which every principal may use. No identity starts with this
+ * character.
+ */
 const sharedMark = '*';
-/** Starts the principal of a token on a cluster without TLS (`tokenUriOf`). */
+/** The prefix of a token's principal on a cluster without TLS (`tokenUriOf`). */
 const anyClusterPrefix = 'kvorum://*/';
 
-/** The owner of a shared lease that counts against the share of `grantor`. */
+/** The owner to record for a shared lease, so that the lease counts against the lease limit of `grantor`. */
 export function sharedOwnerOf(grantor: PrincipalName | undefined): PrincipalName {
   return grantor === undefined ? sharedMark : `${sharedMark}/user/${userNameOf(grantor) ?? ''}`;
 }
@@ -22,7 +25,10 @@ export function isShared(owner: PrincipalName | undefined): boolean {
   return owner?.startsWith(sharedMark) === true;
 }
 
-/** A user keeps its sessions and leases when TLS is turned on or off, which changes the principal of its tokens. */
+/**
+ * Whether `principal` is the owner. Turning TLS on or off changes the principal of a user's tokens, so the
+ * same user name under the wildcard cluster also matches. The user thus keeps its sessions and leases.
+ */
 export function isOwner(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
   if (owner === principal) return true;
   if (owner === undefined || principal === undefined) return false;

@@ -22,7 +22,10 @@ export interface RevisionTime {
 
 const intervalMs = 1_000;
 const timesMax = 8_192;
-/** At this resolution, a hundred years of timestamps fit in the table. */
+/**
+ * Thinning keeps timestamps about 1/`resolution` of their age apart. At this resolution, a hundred years of
+ * timestamps fit in the table.
+ */
 const resolution = 500;
 const storedBytes = 24 + checksumBytes;
 const recordBytes = storedBytes + 10;
@@ -89,7 +92,7 @@ export class RevisionTimeTable implements ReplicatedTable {
   }
 
   expire(): void {
-    // Only compaction removes timestamps.
+    // Timestamps do not expire. Only compaction and thinning remove them.
   }
 
   takeOperations(operations: StoreOperation[]): void {

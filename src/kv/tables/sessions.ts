@@ -2,9 +2,10 @@
 // results above `acknowledgedThrough`, so a retry gets the cached result instead of being executed again.
 //
 // A command of an unknown session is never executed, and a session is never opened twice: it is removed only
-// once its first sequence is too old to open it. Only the owner can change a session or learn anything about
-// it. A command that names a slot is never attributed to a later session in that slot. All decisions depend
-// only on the entries.
+// once its first command (sequence 1) is too old to open it again. Only the owner can change a session or
+// learn anything about it. A command may name its session by slot, a small number that is reused after the
+// session ends. It also carries the epoch, the log position at which the session opened, so it is never
+// attributed to a later session in that slot. All decisions depend only on the log entries.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
@@ -290,7 +291,8 @@ export class SessionTable implements ReplicatedTable {
   }
 
   /**
-   * A session that holds the slot under another epoch or id is not found, so not even `DENIED` reveals it.
+   * Finds the session that the header names. If the header's slot is held by a session with another epoch or
+   * id, nothing is found, so the sender does not even get a `DENIED` that would reveal that session.
    */
   private find(header: SessionHeader): Session | undefined {
     if (!isBySlot(header)) return this.sessions.get(header.sessionId);
@@ -386,8 +388,9 @@ function acknowledgedBy(header: SessionHeader): number {
 }
 
 /**
- * The client may have learned a cluster time that a new leader has not reached yet. The TTL then runs from
- * that time; otherwise the session could be removed while its first sequence can still reopen it.
+ * The deadline of a session that is used at `nowMs`. `createdMs` may be later than `nowMs`, because the
+ * client may have learned a cluster time that a new leader has not reached yet. The TTL then runs from
+ * `createdMs`; otherwise the session could be removed while its first sequence can still reopen it.
  */
 function deadlineAfter(createdMs: number, nowMs: number): number {
   return Math.max(createdMs, nowMs) + kvLimits.sessionLifeMs;

@@ -1,6 +1,7 @@
-// Tracks which open session holds each slot, and finds the lowest free slot. The result depends only on
-// current occupancy, not on allocation order, so a replica that loaded its sessions from the store assigns
-// the same slot as one that applied every entry.
+// Tracks which open session holds each slot, and finds the lowest free slot. A slot is a small number by
+// which commands can name a session instead of by its id. The result depends only on current occupancy, not
+// on allocation order, so a replica that loaded its sessions from the store assigns the same slot as one that
+// applied every entry.
 
 import { assert } from '../../base/assert.js';
 import { kvLimits, type SlotClaim } from '../commands.js';
@@ -48,7 +49,10 @@ export class Slots<Holder> {
   }
 }
 
-/** Whether two claims to the same slot name the same session. */
+/**
+ * Whether two claims to the same slot name the same session: they must have the same epoch (the log position
+ * at which the session opened) and the same start of the session id.
+ */
 export function isSameClaim(held: SlotClaim, claimed: SlotClaim): boolean {
   const isSameEpoch = held.epochIndex === claimed.epochIndex && held.epochPosition === claimed.epochPosition;
   const isSameId = held.firstIdWord === claimed.firstIdWord && held.secondIdWord === claimed.secondIdWord;

@@ -8,7 +8,8 @@ import type { OperationRule } from '../rule.js';
 import { AccessEdit } from './edit.js';
 
 export const changeAccess: OperationRule<ChangeAccessOperation> = {
-  // The table is bounded, and rights must be revocable while the disk is full.
+  // This operation is allowed even when the disk is full, because rights must stay revocable and the table's
+  // size is bounded.
   growsStore: () => false,
   endsSession: false,
   cachesResult: true,

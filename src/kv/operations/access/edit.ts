@@ -1,6 +1,6 @@
 // The rules for changing the access table. One edit holds the changes of one command, which take effect
-// together or not at all. Every change that may take a right away must raise `accessRevision`, or a write that
-// was authorized before it could be applied after it.
+// together or not at all. Every change that may take a right away must increment `accessRevision`. Otherwise
+// a write that was authorized before the change could be applied after the change.
 
 import { assertNever } from '../../../base/assert.js';
 import type { Hash64 } from '../../../base/hash.js';
@@ -89,7 +89,8 @@ export class AccessEdit {
     if (!table.users.has(token.user)) return 'unknownUser';
     if (table.tokens.has(token.id)) return 'tokenExists';
     const isFull = table.tokens.size >= accessLimits.tokensMax;
-    // Two clocks must agree that a token has expired, so one that runs ahead removes no valid token.
+    // A token counts as expired only if both the new token's creation time and the entry's time say so. A
+    // single clock that runs ahead therefore removes no valid token.
     const nowMs = Math.min(token.createdMs, this.wallTimeMs);
     const candidates = isFull ? [...table.tokens.values()] : table.tokensOf(token.user);
     for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);

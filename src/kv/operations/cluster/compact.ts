@@ -2,7 +2,8 @@
 // revision. Each replica deletes them from its store later, independently (gc.ts).
 //
 // A compaction that keeps the changes of its revision lets a watch start at the oldest readable revision, as
-// etcd clients expect (etcd#18089). One that does not frees the space of everything deleted so far.
+// etcd clients expect (etcd#18089). A compaction that does not keep them frees the space of everything
+// deleted so far.
 
 import type { CompactOperation, CompactHistoryCommand } from '../../commands.js';
 import type { LeaderCommandRule, OperationRule } from '../rule.js';

@@ -1,6 +1,6 @@
-// The operation that raises the store's revision without writing a key, so that later revisions, sequential
-// keys and fencing tokens exceed those of another cluster. History stays readable: a read at a skipped
-// revision returns the state before the raise.
+// The operation that moves the store's revision forward without writing a key, so that later revisions,
+// sequential keys and fencing tokens exceed those of another cluster. History stays readable: a read at a
+// skipped revision returns the state before this operation.
 
 import type { RaiseRevisionOperation } from '../../commands.js';
 import { roundUpToStep } from '../../revision-gaps.js';

@@ -4,7 +4,7 @@ import { assertNever } from '../../../base/assert.js';
 import type { Condition } from '../../commands.js';
 import type { Head } from '../../records/schema.js';
 
-/** Returns `head` unless it is a tombstone. */
+/** Returns `head`, a key's latest state, unless it is a tombstone. */
 export function existingOf(head: Head | undefined): Head | undefined {
   return head === undefined || head.deleted ? undefined : head;
 }

@@ -41,7 +41,7 @@ export class RangePrefetch implements Prefetch {
   private readonly bytesMax: number;
   private readonly reverse: boolean;
   private readonly deletedAfter: Revision | undefined;
-  /** The `L/` records of the current slice, held while its tombstones are fetched. */
+  /** The live-key (`L/`) records of the current slice, kept while the slice's tombstones are fetched. */
   private live: readonly StoreRecord[] | undefined;
   /** The part of the span that remains to be merged. */
   private remaining: KeySpan;
@@ -58,7 +58,8 @@ export class RangePrefetch implements Prefetch {
     this.deletedAfter = plan.deletedAfter;
     this.span = { start: range.start, end: range.end };
     this.remaining = this.span;
-    // The hold stays open until the command is done, because fetched records are merged later.
+    // The hold keeps flushed memtables in memory. It stays open until the command is done, because fetched
+    // records are merged with the memtables later.
     this.hold = memtables.openHold();
     const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
     if (known === undefined) return;

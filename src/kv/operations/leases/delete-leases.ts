@@ -8,7 +8,9 @@ import { existingOf } from '../keys/condition.js';
 import type { Prefetch, Needed } from '../prefetch.js';
 import type { Scope } from '../rule.js';
 
-/** Each key needs a store lookup, which takes a few microseconds. */
+/**
+ * The most keys deleted per event-loop tick. Each key needs a store lookup, which takes a few microseconds.
+ */
 const keysPerTickMax = 200;
 
 /** The progress of the deletion. The command keeps it between ticks. */

@@ -12,7 +12,8 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   cachesResult: true,
 
   touches() {
-    // The deleted keys are those attached to the lease, which only the state knows.
+    // No key can be reported here: the operation deletes the keys attached to the lease, and those are known
+    // only when it is applied.
   },
 
   apply(scope, context, { leaseId }) {

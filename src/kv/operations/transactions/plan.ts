@@ -1,7 +1,7 @@
 // Plans a transaction before it has any effect: evaluates its compares against the prior state and collects
-// the writes of the branches taken. The plan counts what it reads, to bound both execution time and response
-// size. The counts depend only on the replicated state, so all replicas agree. Planning yields to the event
-// loop regularly.
+// the writes of the branches taken. The result is called the plan. Planning counts what it reads, to bound
+// both execution time and response size. The counts depend only on the replicated state, so all replicas
+// agree. Planning yields to the event loop regularly.
 
 import { assertNever, defined } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
@@ -299,7 +299,10 @@ export class Plan implements Prefetch {
     this.bytesRead += key.length + value.length;
   }
 
-  /** Generates the sequential keys. Deleting a missing key writes nothing, so it uses no `sub`. */
+  /**
+   * Generates the sequential keys, each of which includes its `sub`, the position of the write within the
+   * revision. Deleting a missing key writes nothing, so it takes no position.
+   */
   private *assignSequentialKeys(): Generator<Needed, void, void> {
     const writes: PlannedWrite[] = [];
     const deleted = new Set<ByteString>();

@@ -10,7 +10,7 @@ import { KeyCount } from './key-count.js';
 import { Plan } from './plan.js';
 import { allSteps, visitTransaction, writesValue } from './walk.js';
 
-/** Each write takes a few microseconds. */
+/** The most writes per event-loop tick. Each write takes a few microseconds. */
 const writesPerTickMax = 300;
 
 export const transaction: OperationRule<TransactionOperation> = {

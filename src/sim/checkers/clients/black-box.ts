@@ -1,7 +1,7 @@
 // Converts a simulated run to a history of values and times, and runs the black-box linearizability checker
-// on it. This shares no logic with the replay by revision, so a bug in one cannot hide a bug in the other.
-// Omitting what the format cannot express only weakens the check: for example, a range read becomes one read
-// per key.
+// on it. This check shares no logic with the checker that replays operations in revision order, so a bug in
+// one cannot hide a bug in the other. Omitting what the history format cannot express only weakens the check:
+// for example, a range read becomes one read per key.
 
 import { assertNever } from '../../../base/assert.js';
 import { mayBeStale, type OperationCall, type OperationRecord } from '../../history/history.js';
@@ -79,7 +79,10 @@ function writeOf(
   return exp === undefined ? [] : [{ ...times, op: 'cas', exp, v, out }];
 }
 
-/** The twin key is a separate register, written only together with its key. */
+/**
+ * A put may write a second key, its twin, in the same transaction. The twin is checked as a separate
+ * register.
+ */
 function writeOfTwin(
   operation: OperationRecord,
   call: Extract<OperationCall, { kind: 'put' }>,
