@@ -185,7 +185,7 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   }
 }
 
-/** Throws `CONFIG` if its file cannot be opened. */
+/** Opens the audit log, unless it is off. Throws `CONFIG` if the audit file cannot be opened. */
 function auditLogOf({
   audit,
   cluster,

@@ -33,13 +33,19 @@ export interface ReceiverOptions {
   wake(): void;
 }
 
-/** Reads of large values pause while this much is queued for a peer. */
+/** Relayed reads of large values pause while this many bytes of responses are queued for a peer. */
 const backlogBytes = 2 * 1_048_576;
-/** Above this much, a response is replaced by an error, after which the client retries. */
+/**
+ * With more bytes than this queued for a peer, a response is replaced by an error, after which the client
+ * retries.
+ */
 const queuedBytesMax = 64 * 1_048_576;
-/** A caller is forgotten after one to two such periods without a request. */
+/** A caller is forgotten after it has sent no request for between one and two times this interval. */
 const callerIdleMs = 60_000;
-/** Callers per peer. The oldest is forgotten first, which only resets its per-connection limits. */
+/**
+ * The limit on remembered callers per peer. The oldest is forgotten first, which only resets its
+ * per-connection limits.
+ */
 const callersMax = 16_384;
 
 /** The callers and unsent responses of one peer. */
@@ -57,7 +63,7 @@ class RemoteCaller implements Caller {
   readonly isGone = false;
   pendingCount = 0;
   wasActive = true;
-  /** It has left its peer's table, and is released after its last response. */
+  /** The caller was removed from its peer's `callers`, and is released after its last response. */
   isForgotten = false;
   readonly limits: CallerLimits;
   readonly origin: Origin;
@@ -198,7 +204,10 @@ export class Receiver {
   }
 }
 
-/** The request may have been applied. A retry in the same session gets its stored outcome. */
+/**
+ * The error that replaces a response when too much is queued. The request may have been applied; a retry in
+ * the same session gets its stored outcome.
+ */
 function overloaded({ requestId }: RelayedResponse): RelayedResponse {
   const message = `more than ${queuedBytesMax} bytes of responses wait for the relaying node; send fewer requests at a time`;
   return errorResponse(requestId, 'OVERLOADED', message, 'unknown');

@@ -4,9 +4,9 @@
 //
 // A new leader therefore continues from the newest timestamp in its own log, never from a time that it merely
 // heard of: another leader's uncommitted timestamp may be ahead of the time on which later lease renewals
-// were based. To that timestamp the new leader adds the time, measured on its own clock, during which it kept
-// hearing from a leader after logging the timestamp. This is safe, because at least that much real time has
-// passed since the timestamp was made.
+// were based. As a follower, the node measured on its own clock how long it kept hearing from a leader after
+// it logged that newest timestamp. As the new leader it adds this duration to the timestamp. This is safe,
+// because at least that much real time has passed since the timestamp was made.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EntryTimes } from '../../kv/commands.js';
@@ -80,7 +80,8 @@ export class ClusterClock {
 
   stopLeading(): void {
     this.isLeading = false;
-    // The successor's entries may have been logged in the very step that ended the leadership.
+    // Count from now. `log` does not do this for the successor's entries if they were logged in the very step
+    // that ended the leadership.
     this.countedUntilMs = this.clock.nowMs();
   }
 

@@ -71,9 +71,10 @@ export class Expiry {
   }
 
   /**
-   * Whether to log an entry with no commands, only for its timestamp. The next leader continues lease time
-   * from its log, so without writes a successor that has just started or was partitioned would lose that
-   * time. A new leader immediately logs the time it accumulated under its predecessor.
+   * Whether to log an entry with no commands, only for its timestamp. The next leader continues cluster time
+   * from its own log. Without writes, a successor that has just started or was partitioned would therefore
+   * lose the time since the last entry, and leases would expire late. A new leader immediately logs the time
+   * that it counted under its predecessor.
    */
   private mustLogTime(): boolean {
     const { timeMs, unloggedMs } = this.clusterClock;

@@ -1,16 +1,16 @@
-// Detects state divergence by comparing state hashes. The leader opens a round at its applied index every
-// second, as long as entries are applied or a response is missing. Each member sends its hash for that index
-// to all others once it has applied it, so each compares the hashes itself and trusts no other member's
-// verdict. The hash is a chain: once different, it stays different.
+// Detects state divergence by comparing state hashes. The leader opens a comparison round at its applied
+// index every second, as long as entries are applied or a response is missing. Once a member has applied that
+// index, it sends its hash for the index to all other members, so each compares the hashes itself and trusts
+// no other member's verdict. The hash is a chain: once different, it stays different.
 //
 // A member that differs from an agreeing majority of voters stops, after transferring leadership if it leads.
 // Without such a majority no member stops. Any difference raises an alarm until all agree at that index or a
 // later one.
 //
 // Hashes are compared only for the same format level and entry term. A member with a different entry at the
-// index has a different history rather than a wrong state. The Raft core detects that
-// (raft/divergence.ts), and such data must not be replaced, since it may be the only copy. The comparison
-// restarts when a member switches stores. All side effects go through `host`.
+// index has a different history rather than a wrong state. The Raft core detects that (raft/divergence.ts),
+// and such data must not be replaced, since it may be the only copy. The comparison restarts when a member
+// switches stores. All side effects go through `host`.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex, Term } from '../../raft/types.js';

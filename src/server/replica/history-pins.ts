@@ -1,6 +1,6 @@
-// Tracks the open views of a replica's store, which backups and outgoing snapshots read. Each view pins
-// history: compacted history is not removed while a view is open. A view can expire only while it delays such
-// a removal, and the backup or snapshot that reads it then fails.
+// Tracks the open views of a replica's store. A view is the store as of one applied index, which a backup or
+// an outgoing snapshot reads. Each view pins history: compacted history is not removed while a view is open.
+// A view can expire only while it delays such a removal, and the backup or snapshot that reads it then fails.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Clock, Millis } from '../../base/env.js';
@@ -22,7 +22,7 @@ export class HistoryPins {
   private readonly store: OrderedStore;
   private readonly clock: Clock;
   private readonly unpinned: () => void;
-  /** Views that wait for a pause between two batches. They pin nothing yet. */
+  /** Views that wait for a pause between two write batches of the store. They pin nothing yet. */
   private readonly requested = new Set<PinnedView>();
   private readonly pinned = new Map<PinnedView, Usage>();
   private delayingSinceMs: Millis | undefined;

@@ -153,7 +153,8 @@ export class RaftLoop {
       () => {
         const messages = defined(this.walWritesInFlight.shift(), 'the WAL write in flight');
         if (this.halted) return;
-        // Drop promises from an earlier term: they are useless, and the log may have changed since.
+        // Drop votes and acknowledgements from an earlier term: they are useless, and the log may have
+        // changed since.
         for (const message of messages) {
           if (message.term >= this.raft.currentTerm) this.peers.send(message);
         }

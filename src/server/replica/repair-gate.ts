@@ -1,9 +1,9 @@
 // The last step of recovery from disk corruption. The member neither votes nor campaigns until its log again
 // holds everything that it may have acknowledged.
 //
-// To find that point it requests a ReadIndex after restarting, from a leader that it did not help elect.
-// Every entry that it acknowledged is then either at or below that index, or safe to lose. It votes again
-// once the index is both applied and durable locally, never earlier.
+// To find that point, the member requests a ReadIndex after restarting, from a leader that it did not help
+// elect. Every entry that the member acknowledged is then either at or below that index, or safe to lose. The
+// member votes again once the index is both applied and durable locally, never earlier.
 
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { Raft } from '../../raft/raft.js';

@@ -155,8 +155,9 @@ export class Replica implements LoopSink {
       return;
     }
     this.loop.step({ kind: 'message', message });
-    // A follower with watchers runs a read barrier once per election timeout, so that request also asks for
-    // prompt commit notices. Every release sends it, and none has to decode a new message.
+    // A follower with watchers runs a read barrier once per election timeout, so the leader also takes a
+    // barrier's ReadIndex request as a request for prompt commit notices. This needs no new message type:
+    // every release already sends that request.
     if (message.kind === 'readIndex' && message.requestId >= barrierRequestIds) {
       const { env, config } = this.context;
       const untilMs = env.clock.nowMs() + 2 * config.raft.electionTimeoutMsMax;
@@ -284,7 +285,8 @@ export class Replica implements LoopSink {
 
   configurationChanged(now: Configuration): void {
     this.context.view.follow(now, this.raft.configurationIndex);
-    // Deferred, because it closes links to old addresses, and that steps the core.
+    // Deferred, because `membersChanged` closes links to old addresses, and closing a link steps the Raft
+    // core.
     this.context.env.timers.atTickEnd(() => this.context.membersChanged());
   }
 
@@ -383,8 +385,8 @@ export class Replica implements LoopSink {
       timers,
       report,
       firstSendingId: randomUint32(env.entropy),
-      // The entries after a view must still be in the log, and should be few: replaying an entry is slower
-      // than copying its history.
+      // The entries after the store view (the point-in-time state that a snapshot sends) must still be in the
+      // log, and should be few: replaying an entry is slower than copying its history.
       viewEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
       chunkBytesMax: config.snapshot.chunkBytes,
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),

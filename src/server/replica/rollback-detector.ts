@@ -3,10 +3,11 @@
 // member has durably acknowledged. If the log ends before a heartbeat's commit index, the member has
 // forgotten its promises, possibly including votes, and its log is treated as corrupt.
 //
-// One such heartbeat may be a bit flip, for which the core closes the link. A second one, on a new
-// connection, proves the rollback. A leader elected later simply finds the end of the log and sends the rest.
-// If the other members were rolled back instead, their leader contradicts this member's history. Such a
-// contradiction also counts only when it is seen twice. This file is pure.
+// One such heartbeat may be a bit flip, for which the Raft core closes the link. A second one, on a new
+// connection, proves the rollback. A leader that was elected after the rollback reveals nothing: it simply
+// finds the end of the log and sends the rest. If the other members were rolled back instead, their leader
+// contradicts this member's history. Such a contradiction also counts only when it is seen twice. This file
+// has no side effects.
 
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex, Term } from '../../raft/types.js';

@@ -40,7 +40,7 @@ export interface ReplicaServices {
   readonly ownEntries: OwnEntries;
   /** One entry was applied, with these results for its commands. */
   entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
-  /** The state machine has applied everything through `index`. The core does not know yet. */
+  /** The state machine has applied everything through `index`. The Raft core has not been notified yet. */
   stateAdvanced(index: LogIndex): void;
   /** The core has been notified of what `stateAdvanced` reported. */
   coreAdvanced(): void;

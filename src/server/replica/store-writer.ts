@@ -1,8 +1,9 @@
 // Flushes the applied state to the store, off the response path. One batch is written at a time, and each
-// ends with the applied record, so the store always holds exactly the state at its applied index. A failed
-// batch stops the node, because the store's contents are then unknown.
+// ends with the record that holds the applied index, so the store always holds exactly the state at its
+// applied index. A failed batch stops the node, because the store's contents are then unknown.
 //
-// Between flushes it removes compacted history in small batches, and pauses so that views can be captured.
+// Between flushes the writer removes compacted history in small batches, and pauses so that views can be
+// captured. A view is the store as of one applied index, which a backup or an outgoing snapshot reads.
 // Nothing is removed while a view is open.
 
 import type { ByteString } from '../../base/bytes.js';

@@ -34,7 +34,8 @@ const processDescriptors = 32;
  */
 const logDescriptors = 8;
 /**
- * Two stores, each with two logs, MANIFEST, LOCK, LOG and a new table among others, plus the directory lock.
+ * Descriptors for two stores (each has two LevelDB logs, MANIFEST, LOCK, LOG and a new table, among others),
+ * plus the directory lock.
  */
 const storeDescriptors = 2 * 8 + 4;
 /** The listener and short-lived uses: marker files, directory listings, segment removal and DNS. */
@@ -44,12 +45,16 @@ const linksPerMember = 4;
 /** The node refuses to start if the descriptors do not allow at least these numbers of connections. */
 const unauthenticatedMin = 8;
 const clientsMin = 8;
-/** About as many handshakes as the process completes in a few seconds. */
+/**
+ * The most unauthenticated connections allowed: about as many handshakes as the process completes in a few
+ * seconds.
+ */
 const strangersMax = 1_024;
 
 /**
- * LevelDB memory-maps a table and closes its file while all stores of the process have at most 1,000 tables
- * open. This limit keeps two stores and the directory lock below that.
+ * The limit on open tables per store when descriptors are scarce. LevelDB memory-maps a table and closes its
+ * file as long as all stores of the process together have at most 1,000 tables open. This limit keeps two
+ * stores and the directory lock below that number.
  */
 const mappedFilesMax = 450;
 /** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */

@@ -1,6 +1,7 @@
-// Enforces `store.quotaBytes` on the leader, and warns on every node before it is reached. The quota limits
-// the live keys and values, not history or files: those shrink only long after a delete, and differ between
-// nodes. The size is not replicated state. Each replica measures it once and then follows the writes.
+// Enforces `store.quotaBytes` on the leader, and warns on every node before the quota is reached. The quota
+// limits the size of the live keys and values, not of history or files, which shrink only long after a delete
+// and differ between nodes. The size is not replicated state: each replica measures it once and then updates
+// it with each write.
 
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -26,7 +27,7 @@ const eventKinds = {
   exceeded: 'storeQuotaExceeded',
 } as const;
 
-/** The pause between two slices of the measurement, each of which takes about as long. */
+/** The pause between two slices of the measurement. A slice takes about as long as this pause. */
 const pauseMs: Millis = 1;
 
 export function quotaLevelOf(usage: QuotaUsage | undefined): QuotaLevel {

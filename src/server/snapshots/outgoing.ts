@@ -1,7 +1,8 @@
-// Sends one snapshot to one peer. The sender offers the snapshot, and the peer responds with a cursor that
-// marks the history it already has. The sender then sends the history after that cursor, the history written
-// meanwhile, the tables (such as sessions), and the applied record. Under write load it pauses for nearly
-// half of the time, so that writes keep going.
+// Sends one snapshot to one peer. The snapshot is read from a view: the store as of one applied index. The
+// sender offers the snapshot, and the peer responds with a cursor that marks the history it already has. The
+// sender then sends the history after that cursor, the history written meanwhile, the tables (such as
+// sessions), and last the record that holds the applied index. Under write load it pauses for nearly half of
+// the time, so that writes keep going.
 //
 // At most one window of chunks is unacknowledged. If the store advances far beyond the view being sent, the
 // sender switches to a newer view, because the receiver would otherwise need log entries that have been
@@ -43,8 +44,8 @@ const retryMs = 100;
 const pauseShare = 0.75;
 const pauseMsMax: Millis = 100;
 /**
- * Views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer view gains
- * little.
+ * The limit on views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer
+ * view gains little.
  */
 const viewsMax = 16;
 
@@ -197,7 +198,8 @@ export class OutgoingSnapshot {
 
   /**
    * Starts sending once the view has reached the receiver's cursor. The receiver may be ahead of this store,
-   * thanks to an earlier sender. Its data is committed, so this store will catch up soon.
+   * because an earlier sender gave it part of a newer snapshot. The receiver's data is committed, so this
+   * store will catch up soon.
    */
   private beginWhenAhead(): void {
     const revision = this.applied?.applied.revision ?? 0;
@@ -333,8 +335,8 @@ export class OutgoingSnapshot {
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
       const before = this.applied?.removal ?? found.removal;
-      // The receiver may lack records that only the first view had. The next offer informs the receiver that
-      // history was removed.
+      // Compacted history was removed between the two views, so the receiver may lack records that only the
+      // first view had. The next offer informs the receiver that history was removed.
       if (found.removal.begun !== before.begun || found.removal.done !== before.done) {
         reader.close();
         return compacted();

@@ -55,16 +55,20 @@ const idleMs: Millis = 600_000;
 const checkIntervalMs: Millis = 10_000;
 const noSpaceMessage = 'the disk is nearly full';
 /**
- * Chunks per write batch. This many may be acknowledged before they are written, so the sender keeps going:
- * on a busy machine a small batch spends most of its time waiting. That is safe, because after a crash only
- * the cursor counts.
+ * The limit on chunks per write batch. This many may be acknowledged before they are written, so that the
+ * sender keeps going: on a busy machine a small batch spends most of its time waiting. The early
+ * acknowledgement is safe, because after a crash a transfer resumes from the cursor, which marks only what is
+ * durable.
  */
 const aheadChunks = 8;
 
 interface Incoming {
   readonly peer: NodeId;
   readonly offer: SnapshotOffer;
-  /** The cursor has been sent, so chunks may arrive. */
+  /**
+   * The cursor (the position in history after which the sender is to continue) has been sent, so chunks may
+   * arrive.
+   */
   isReady: boolean;
   /** The sequence number of the next expected chunk. */
   next: number;

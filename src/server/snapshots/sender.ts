@@ -14,7 +14,10 @@ export interface SnapshotSenderOptions {
   readonly report: Report<NodeEvent>;
   /** Random, so that responses meant for an earlier process are ignored. Incremented for each snapshot. */
   readonly firstSendingId: number;
-  /** If the view lags the store by more entries than this, the snapshot continues on a newer view. */
+  /**
+   * A snapshot is read from a view: the store as of one applied index. If the view lags the store by more
+   * entries than this, the snapshot continues on a newer view.
+   */
   readonly viewEntriesMax: number;
   /** Bytes of keys and values per chunk. A single larger record is allowed. At least 1; default 200 KiB. */
   readonly chunkBytesMax?: number;
@@ -114,8 +117,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Whether history removal should wait. After a removal, a snapshot that moves to a later view or resumes
-   * after an interruption would have to start over.
+   * Whether the removal of compacted history should wait. After a removal, a snapshot that switches to a
+   * later view or resumes after an interruption would have to start over.
    */
   get holdsHistory(): boolean {
     return this.running.size > 0 && this.options.clock.nowMs() - this.busySinceMs < heldHistoryMs;

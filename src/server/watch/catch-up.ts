@@ -35,7 +35,8 @@ export interface WatchCatchUpOptions {
 /** Concurrent store reads. */
 const runningMax = 4;
 /**
- * Consumed queue slots to keep before trimming the array, since removing its first element takes linear time.
+ * How many already served watchers may stay at the front of the queue before the array is trimmed. Trimming
+ * is batched because removing an array's first element takes linear time.
  */
 const consumedSlotsMax = 4_096;
 /** Bytes of entries per payload. A single larger entry is allowed. */

@@ -1,5 +1,6 @@
-// A batch of changes for one watcher group. It is encoded lazily into size-limited payloads, once for all
-// watchers. Every payload states whether its last revision continues in the next one.
+// A batch of changes for one watcher group (the watchers with the same ranges and options). The batch is
+// encoded lazily into size-limited payloads, once for all watchers. Every payload states whether its last
+// revision continues in the next payload.
 
 import type { KeyRecord, Revision } from '../../kv/commands.js';
 import { isLarge } from '../../kv/format-level.js';

@@ -35,8 +35,8 @@ export interface WatchHubOptions {
   readonly timers: Timers;
   readonly sliceMs: Millis;
   /**
-   * The interval between read barriers. After twice this long without a confirmed one, watches are reported
-   * as stalled.
+   * The interval between read barriers, which confirm through ReadIndex that this node is up to date. After
+   * twice this long without a confirmed barrier, watches are reported as stalled.
    */
   readonly confirmMs: Millis;
   /**
@@ -360,8 +360,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /**
-   * Starts the read barriers when the first watcher arrives. No barriers run without watchers, so that idle
-   * time must not count as a stall, unless a barrier is still pending.
+   * Starts the read barriers when the first watcher arrives. No barriers run while there are no watchers, so
+   * the time without watchers must not count as a stall, unless a barrier is still pending.
    */
   private beginConfirming(): void {
     const { clock, confirmMs } = this.options;

@@ -1,6 +1,6 @@
-// An interval tree that finds all key ranges containing a given key. It is a treap ordered by range start, in
-// which each node also stores the largest end in its subtree. Priorities are random, so its balance does not
-// depend on insertion order.
+// An interval tree that finds all watched key ranges containing a given key. It is a treap ordered by range
+// start, in which each node also stores the largest end in its subtree. Priorities are random, so its balance
+// does not depend on insertion order.
 
 import type { ByteString } from '../../base/bytes.js';
 import { Prng } from '../../base/prng.js';

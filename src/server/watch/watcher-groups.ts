@@ -10,7 +10,7 @@ import { EventBatch, type DeliveryOptions } from './event-batch.js';
 import { normalized, RangeIndex } from './range-index.js';
 import type { WatcherGroup, Watcher } from './watcher.js';
 
-/** The total size of all group names, which contain their ranges. */
+/** The limit on the total size of all group names. A name contains the group's ranges. */
 const nameBytesMax = 64 * 1_048_576;
 /** Up to this many groups are matched by linear search. More use the range index. */
 const linearSearchMax = 8;

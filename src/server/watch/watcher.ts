@@ -1,6 +1,6 @@
-// One client's watch: its history position and its buffer of unread payloads. The hub adds payloads, the
-// stream pulls them, and the hub may drop unread ones. The buffer records the position before each payload,
-// so that the watcher can be rewound.
+// One client's watch: its history position and its buffer of unread payloads. The hub (hub.ts) adds payloads,
+// the client's stream pulls them, and the hub may drop unread ones. The buffer records the position before
+// each payload, so that the watcher can be rewound.
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

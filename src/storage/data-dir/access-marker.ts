@@ -1,5 +1,6 @@
-// Manages the marker file `access.json`, which records that access control was on when this node last knew.
-// The access table cannot show that while the store is being opened or repaired, or is behind the log.
+// Manages the marker file `access.json`, which records that access control was on as far as this node last
+// knew. The marker is needed because the access table (users, roles and tokens) cannot show this while the
+// store is being opened or repaired, or is behind the log.
 
 import type { Disk } from '../../base/env.js';
 import { isNoSpace } from '../disk/no-space.js';

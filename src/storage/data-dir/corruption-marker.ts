@@ -74,7 +74,8 @@ export function corruptionMarkerOf(error: unknown, current: Current): Corruption
 
 /**
  * The store or WAL that an error shows to be corrupt, or `undefined` for any other error. A newer format is
- * not corruption. Nor is every CORRUPT error local: an undecodable entry is the same on all members.
+ * not corruption. Not every `CORRUPT` error means local corruption either: an undecodable entry is the same
+ * on all members.
  */
 export function corruptionOf(error: unknown, current: Current): Corruption | undefined {
   if (KvorumError.is(error, 'DIVERGED')) {

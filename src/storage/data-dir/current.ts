@@ -60,8 +60,8 @@ export function commitCurrent(disk: Disk): void {
 }
 
 /**
- * The name of the staging store: `db-2` after `db`, `db-8` after `db-7`. The name of a store that was in use
- * is never reused.
+ * The name of the staging store, in which a replacement store is built: `db-2` after `db`, `db-8` after
+ * `db-7`. The name of a store that was in use is never reused.
  */
 export function stagingStoreName(current: Pick<Current, 'store'>): string {
   const number = Number(storePattern.exec(current.store)?.[1] ?? 1);

@@ -11,9 +11,10 @@ import { attempt, diskError, DiskUsage, NodeFile, type WriteCalls } from './node
 import { writeZeros } from './zeros.js';
 
 /**
- * The kernel frees a file's space in the call that drops its last reference, which takes 20 to 50 ms for a
- * WAL segment. Up to this many files are therefore held open during unlink and closed in the thread pool.
- * That is half of the pool's threads, which WAL syncs also need.
+ * The limit on removed files that are being freed in the background. The kernel frees a file's space in the
+ * call that drops its last reference, which takes 20 to 50 ms for a WAL segment. So a file is held open
+ * during unlink and closed in the thread pool. The limit is half of the pool's threads, because WAL syncs
+ * need the pool too.
  */
 const freedLaterMax = 2;
 

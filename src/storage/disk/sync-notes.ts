@@ -1,6 +1,6 @@
-// A `Disk` wrapper for `kvorum chaos`. It records, outside the data directory, how much of each file is
-// synced, so that the harness can simulate a torn write after killing the node. It also simulates a full disk
-// while a marker file exists.
+// A `Disk` wrapper for `kvorum chaos`. It keeps a note for each file, outside the data directory, of how much
+// of the file is synced, so that the harness can simulate a torn write after killing the node. It also
+// simulates a full disk while a marker file exists.
 //
 // The notes are not synced, because they only need to survive the process. All writes still go to the real
 // disk. Production nodes never use this wrapper.
@@ -18,7 +18,7 @@ export const fullDiskMarker = 'full';
 export const heldSyncsMarker = 'hold';
 /** The polling interval for that marker. */
 const holdPollMs = 5;
-/** Two 64-bit integers: the synced end offset and the written end offset. */
+/** The size of a note, which is two 64-bit integers: the synced end offset and the written end offset. */
 export const syncNoteBytes = 16;
 
 /** The name of the note for a file in the data directory. */
