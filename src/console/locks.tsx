@@ -18,6 +18,7 @@ interface Lease {
 
 interface Lock {
   readonly name: string;
+  readonly isTooLarge: boolean;
   readonly contenders: readonly { lease: number; token: number; mode: string; isHolder: boolean }[];
 }
 
@@ -101,6 +102,18 @@ function LockTable({
           </tr>
         )),
       )}
+      {locks
+        .filter(({ isTooLarge }) => isTooLarge)
+        .map(({ name }) => (
+          <tr>
+            <td>
+              <Name text={name} />
+            </td>
+            <td class="muted" colSpan={5}>
+              Too much data is stored below this name to list its holders and waiters.
+            </td>
+          </tr>
+        ))}
     </Table>
   );
 }

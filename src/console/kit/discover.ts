@@ -1,6 +1,6 @@
 // Finds the event logs, task queues and services that applications created with `kvorum/kit`, by the layout
-// of their keys. There is no registry of them, so this file
-// walks the top of the key tree, with a bound on the number of requests.
+// of their keys. There is no registry of them, so this file walks the top of the key tree, with a bound on the
+// number of requests.
 
 import { readLevel, type TreeChild } from '../data/entries.js';
 import type { Bytes } from '../text/bytes.js';

@@ -73,8 +73,8 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
       >
         <Tabs label="State" options={states} value={state} onChange={setState} describe={describe} />
         <Result of={list}>
-          {({ tasks }) =>
-            tasks.length === 0 ? (
+          {({ tasks, more }) =>
+            tasks.length === 0 && !more ? (
               <Empty title={state === 'dead' ? 'No dead letters' : `No ${state} tasks`}>
                 Choose another state above.
               </Empty>
@@ -87,7 +87,11 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
             )
           }
         </Result>
-        {list.data?.more && <p class="muted">Only the first {list.data.tasks.length} tasks are shown.</p>}
+        {list.data?.more && (
+          <p class="muted">
+            This list may be incomplete. Run <code>kvorum task list</code> to see all tasks.
+          </p>
+        )}
       </Card>
       {opened !== undefined && <TaskDetails prefix={prefix} id={opened} />}
     </>

@@ -9,10 +9,12 @@ import { parseInstance } from '../../kit/service/layout.js';
 import { TaskAdmin } from '../../kit/task/admin.js';
 import { Layout } from '../../kit/task/layout.js';
 import { parseJournalEntry } from '../../kit/task/records.js';
-import type { TaskState, TaskStatus } from '../../kit/task/types.js';
+import type { TaskState } from '../../kit/task/types.js';
 import { HttpError } from './problem.js';
 
 const keysMax = 1_000;
+const scannedTasksMax = 10_000;
+const serviceBytesMax = 4 * 1_048_576;
 
 export async function followers(kv: KvorumClient, prefix: string): Promise<object> {
   return { followers: await listFollowers(kv, prefix) };
@@ -33,9 +35,8 @@ export async function tasks(
   limit: number,
 ): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
-  const found: TaskStatus[] = [];
-  for await (const status of admin.list(state)) if (found.push(status) > limit) break;
-  return { counts: await admin.counts(), tasks: found.slice(0, limit), more: found.length > limit };
+  const found = await admin.listFirst(state, limit, scannedTasksMax);
+  return { counts: await admin.counts(), ...found };
 }
 
 export async function task(kv: KvorumClient, prefix: string, id: string): Promise<object> {
@@ -66,12 +67,14 @@ export async function changeTask(
 
 export async function services(kv: KvorumClient, prefix: string): Promise<object> {
   const instances: object[] = [];
-  let keys = 0;
+  let [keys, bytes] = [0, 0];
   for await (const entry of kv.range({ prefix, limit: keysMax + 1 })) {
-    const instance = ++keys > keysMax ? undefined : parseInstance(entry);
+    bytes += entry.value.length;
+    if (++keys > keysMax || bytes > serviceBytesMax) return { instances, more: true };
+    const instance = parseInstance(entry);
     if (instance !== undefined) instances.push(instance);
   }
-  return { instances, more: keys > keysMax };
+  return { instances, more: false };
 }
 
 function noTask(prefix: string, id: string): string {

@@ -73,6 +73,21 @@ export class TaskAdmin {
     };
   }
 
+  /**
+   * Like `list`, but with bounded work. Some states share an index, so finding a few tasks can take a scan of many
+   * others. This reads at most `scannedMax` keys of each index; `more` is true if either limit cut the list short.
+   */
+  async listFirst(
+    state: TaskState,
+    limit: number,
+    scannedMax: number,
+  ): Promise<{ tasks: TaskStatus[]; more: boolean }> {
+    const tasks: TaskStatus[] = [];
+    const scan = { keysMax: scannedMax, isCutShort: false };
+    for await (const status of this.#list(state, scan)) if (tasks.push(status) > limit) break;
+    return { tasks: tasks.slice(0, limit), more: tasks.length > limit || scan.isCutShort };
+  }
+
   cancel(id: string): Promise<boolean> {
     const layout = this.#layout;
     const request = { put: layout.cancels + id, value: '' };
@@ -177,10 +192,18 @@ export class TaskAdmin {
     throw new KvorumError('CONFLICT', message);
   }
 
-  async *#list(state: TaskState): AsyncGenerator<TaskStatus> {
+  async *#list(
+    state: TaskState,
+    scan = { keysMax: Infinity, isCutShort: false },
+  ): AsyncGenerator<TaskStatus> {
     for (const source of sourcesOf(state)) {
       let page: Entry[] = [];
+      let scanned = 0;
       for await (const entry of this.#kv.range({ prefix: this.#layout[source] })) {
+        if (++scanned > scan.keysMax) {
+          scan.isCutShort = true;
+          break;
+        }
         if (page.push(entry) < pageSize) continue;
         yield* await this.#describe(page, source, state);
         page = [];

@@ -2,6 +2,8 @@
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
+import { TaskAdmin } from '../../../src/kit/task/admin.js';
+import { Layout } from '../../../src/kit/task/layout.js';
 import { backendOf } from '../backends.js';
 import { HttpCaller } from './caller.js';
 
@@ -90,6 +92,25 @@ test('the list of locks says who holds each kind of lock, and who waits', async 
     semaphore: [true, true, false],
   });
   expect(await holders('?name=mutex')).toEqual({ mutex: [true, false] });
+});
+
+test('the lists of locks and services stop reading a prefix with much other data', async () => {
+  const lease = await kv.grantLease({ ttlMs: 600_000 });
+  await kv.put(`files/${lease.toString(16)}`, 'exclusive', { lease });
+  for (let at = 0; at < 9; at++) await kv.put(`files/data/${at}`, new Uint8Array(1_048_576));
+  const tooLarge = { name: 'files', contenders: [], isTooLarge: true };
+  expect((await http.get('/locks?name=files')).json['locks']).toEqual([tooLarge]);
+  const listed = { isTooLarge: false };
+  expect((await http.get('/locks')).json['locks']).toMatchObject([tooLarge, listed, listed, listed]);
+  expect((await http.get('/kit/services?prefix=files/')).json).toEqual({ instances: [], more: true });
+});
+
+test('the search for tasks in a rare state stops, and reports that there may be more', async () => {
+  const { ended } = new Layout('done/');
+  await kv.txn({ success: [1, 2, 3].map((at) => ({ put: `${ended}${at}`, value: 'succeeded' })) });
+  const admin = new TaskAdmin(kv, 'done/');
+  expect(await admin.listFirst('cancelled', 100, 2)).toEqual({ tasks: [], more: true });
+  expect(await admin.listFirst('cancelled', 100, 3)).toEqual({ tasks: [], more: false });
 });
 
 test('other data under a kit prefix is a bad request', async () => {

@@ -14,7 +14,9 @@ import { count, named } from '../schemas.js';
 
 const bytesMax = 65_536;
 const prefix = key.describe('The key prefix that was passed to log(), task() or service().');
-const limit = integer(1, 1_000).optional().describe('The maximum number of tasks in the response. Default 100.');
+const limit = integer(1, 1_000)
+  .optional()
+  .describe('The maximum number of tasks in the response. Default 100.');
 const states = [
   'ready',
   'delayed',
@@ -133,6 +135,8 @@ export const kitRoutes: readonly Route[] = [
     path: '/v1/kit/tasks',
     operationId: 'listTasks',
     summary: 'Count the tasks of a queue, and list those in one state',
+    description:
+      'Searches the first 10,000 tasks of each index that can hold the state. If there are others, more is true.',
     parameters: { prefix, state, limit },
     responses: { 200: { description: 'The tasks.', schema: taskList } },
     handle(context) {
@@ -175,7 +179,7 @@ export const kitRoutes: readonly Route[] = [
     path: '/v1/kit/services',
     operationId: 'listServices',
     summary: 'List the instances of the services below a prefix',
-    description: 'Looks at the first 1,000 keys below the prefix.',
+    description: 'Reads at most 1,000 keys or 4 MiB below the prefix.',
     parameters: { prefix },
     responses: { 200: { description: 'The instances.', schema: instanceList } },
     handle: (context) => withKit(context, (kit, kv) => kit.services(kv, text(context.parameters.prefix))),

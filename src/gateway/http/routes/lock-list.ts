@@ -3,8 +3,9 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
+import type { Entry } from '../../../client/entry.js';
 import { conflicts, permitsOf, type Mode } from '../../../client/recipes/modes.js';
-import { readWaitQueue, type Contender } from '../../../client/recipes/wait-queue.js';
+import { contendersOf, type Contender } from '../../../client/recipes/wait-queue.js';
 import type { LeaseId } from '../../../kv/commands.js';
 import { callParameters, integer, key } from '../parameters.js';
 import { invalid } from '../problem.js';
@@ -15,6 +16,16 @@ import { count, named } from '../schemas.js';
 const leasesMax = 200;
 const keysPerLeaseMax = 1_000;
 const locksMax = 1_000;
+
+/** How much may still be read. Any amount of other data can share the prefix of a lock's keys. */
+interface ReadBudget {
+  keys: number;
+  bytes: number;
+}
+
+const requestBudget: Readonly<ReadBudget> = { keys: 10_000, bytes: 8 * 1_048_576 };
+/** Each lock may read this much, even after earlier locks have used up the request's budget. */
+const lockBudgetMin: Readonly<ReadBudget> = { keys: 100, bytes: 16_384 };
 
 const contender = named(
   'LockContender',
@@ -27,11 +38,24 @@ const contender = named(
   }),
 );
 
+const lockQueue = named(
+  'LockQueue',
+  z.object({
+    name: z.string(),
+    contenders: z.array(contender),
+    isTooLarge: z
+      .boolean()
+      .describe('If true, too much data is stored below the name, and the contenders are not listed.'),
+  }),
+);
+
 const lockList = named(
   'LockList',
   z.object({
-    locks: z.array(named('LockQueue', z.object({ name: z.string(), contenders: z.array(contender) }))),
-    next: count.nullable().describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
+    locks: z.array(lockQueue),
+    next: count
+      .nullable()
+      .describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
   }),
 );
 
@@ -41,7 +65,7 @@ export const lockListRoute = route({
   operationId: 'listLocks',
   summary: 'List locks with their holders and waiters, oldest first',
   description:
-    'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages.',
+    'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages. A request reads about 10,000 keys or 8 MiB below the names of its locks.',
   parameters: {
     name: key.optional().describe('Only this lock.'),
     after: integer(0).optional().describe('The field `next` of the previous page.'),
@@ -50,15 +74,17 @@ export const lockListRoute = route({
   responses: { 200: { description: 'The locks.', schema: lockList } },
   async handle(context) {
     const { name, after } = context.parameters;
+    const budget = { ...requestBudget };
     if (name !== undefined) {
       const text = textOf(name);
       if (text === undefined) throw invalid('name must be UTF-8, as the name of every lock is');
       if (after !== undefined) throw invalid('name and after exclude each other; give one of them');
-      return jsonReply({ locks: await readLock(context, text), next: null });
+      return jsonReply({ locks: await readLock(context, text, budget), next: null });
     }
     const { names, next } = await findNames(context, after ?? 0);
     const locks: Json[] = [];
-    for (const one of [...names].sort()) locks.push(...(await readLock(context, one).catch(skipUnavailable)));
+    for (const one of [...names].sort())
+      locks.push(...(await readLock(context, one, budget).catch(skipUnavailable)));
     return jsonReply({ locks, next });
   },
 });
@@ -92,10 +118,10 @@ function skipUnavailable(error: unknown): never[] {
 }
 
 /** The lock, or nothing if it has no contenders. */
-async function readLock({ backend, call }: Context, name: string): Promise<Json[]> {
-  const { contenders } = await backend.withClient(call.principal, (client) =>
-    readWaitQueue(client, `${name}/`, { timeoutMs: call.timeoutMs }),
-  );
+async function readLock(context: Context, name: string, budget: ReadBudget): Promise<Json[]> {
+  const contenders = await readContenders(context, `${name}/`, budget);
+  // Keys do not sort by arrival, so a part of the wait queue would not show who holds the lock.
+  if (contenders === undefined) return [{ name, contenders: [], isTooLarge: true }];
   const earlier = new Map<Mode, number>();
   const described = contenders.map((one) => {
     const mode = modeOf(one);
@@ -105,7 +131,28 @@ async function readLock({ backend, call }: Context, name: string): Promise<Json[
     const isHolder = blockers < permitsOf(mode);
     return { key: one.key, lease: one.entry.leaseId, token: one.token, mode, isHolder };
   });
-  return described.length === 0 ? [] : [{ name, contenders: described }];
+  return described.length === 0 ? [] : [{ name, contenders: described, isTooLarge: false }];
+}
+
+/** `undefined` if the keys below the prefix exceed the budget. */
+function readContenders(
+  { backend, call, request }: Context,
+  prefix: string,
+  budget: ReadBudget,
+): Promise<readonly Contender[] | undefined> {
+  budget.keys = Math.max(budget.keys, lockBudgetMin.keys);
+  budget.bytes = Math.max(budget.bytes, lockBudgetMin.bytes);
+  const options = { prefix, limit: budget.keys + 1, timeoutMs: call.timeoutMs, signal: request.signal };
+  return backend.withClient(call.principal, async (client) => {
+    const entries: Entry[] = [];
+    for await (const entry of client.range(options)) {
+      budget.keys--;
+      budget.bytes -= entry.value.length;
+      if (budget.keys < 0 || budget.bytes < 0) return undefined;
+      entries.push(entry);
+    }
+    return contendersOf(prefix, entries);
+  });
 }
 
 /** The key of a candidate in an election, or of a lock of etcd's clients, can hold any value. */
