@@ -116,7 +116,7 @@ test('each does not overwrite a concurrent write, and shrinks pages that are too
       id: 'b',
       up: ({ each }) => void each({ prefix: 'users/' }, () => 0).catch(() => 0),
     };
-    await expect(migrate(kv, 'n/', [unawaited])).rejects.toThrow('await it');
+    await expect(migrate(kv, 'n/', [unawaited])).rejects.toThrow('await the call to each()');
   }));
 
 test('a commit whose response is lost is not applied again', () =>

@@ -15,7 +15,7 @@ export interface BackupFlags {
 export function addBackupFlags(command: Command): void {
   const fromFile = 'default: "backup" in the cluster file, else';
   const directory = `save verified backups to this directory on a schedule (${fromFile} off)`;
-  const interval = `time between scheduled backups, such as 30m (${fromFile} 1h)`;
+  const interval = `time between scheduled backups: a number with its unit (ms, s, m, h or d), such as 30m (${fromFile} 1h)`;
   const keep = `number of scheduled backups that this node keeps (${fromFile} 24)`;
   command
     .addOption(new Option('--backup-dir <directory>', directory).env('KVORUM_BACKUP_DIR'))
