@@ -1,6 +1,6 @@
-// Collects the invariant violations of a run. Each has an invariant id, which the shrinker uses to keep only
-// plans that fail in the same way. The list is bounded, because later violations are usually consequences of
-// the first.
+// Collects the invariant violations of a simulated run. Each has an invariant id. The shrinker, which reduces
+// the input (plan) of a failing run, uses the id to keep only plans that fail in the same way. The list is
+// bounded, because later violations are usually consequences of the first.
 
 /** Identifies an invariant that the simulator checks. */
 export type InvariantId =

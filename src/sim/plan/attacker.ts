@@ -1,5 +1,6 @@
-// Adds an unauthenticated attacker and bit flips in terms to a few percent of the plans. They are added to a
-// finished plan from a separate random stream, so other plans are unaffected.
+// Adds an unauthenticated attacker, and bit flips in Raft terms, to a few percent of the simulation plans
+// (plan.ts). These faults are added to a finished plan from a separate random stream, so other plans are
+// unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import { forgeries } from '../world/attacker/forgeries.js';
@@ -15,7 +16,8 @@ const bootstrappedMs = 2_500;
 /** Adds the attacker to some plans. */
 export function withAttacker(random: Prng, plan: Plan): Plan {
   const { machines, spares, safetyMs } = plan;
-  // Skip plans with joins: a joining node, like a bootstrapping one, has only the address to trust.
+  // Skip plans in which nodes join. A joining node, like a bootstrapping one, cannot authenticate its peers
+  // yet and has to trust their addresses.
   if (!random.chance(share) || machines.length < 2 || spares !== undefined) return plan;
   const names = machines.map(({ name }) => name);
   const faults: Fault[] = [];

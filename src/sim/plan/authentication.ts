@@ -1,5 +1,6 @@
-// Adds authentication to some plans: user names for clients, often with a session hijacker, and certificates
-// for members. They are added to a finished plan from separate random streams, so other plans are unaffected.
+// Adds authentication to some simulation plans (plan.ts): user names for clients, often with a session
+// hijacker, and certificates for members. These features are added to a finished plan from separate random
+// streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import type { Fault } from './faults.js';
@@ -11,7 +12,10 @@ const users = ['ada', 'bob', 'eve'] as const;
 /** By this time the cluster has bootstrapped and clients have written. */
 const beginMs = 3_000;
 const certificatesShare = 0.15;
-/** The share for runs with an attacker, which then presents a certificate for another identity. */
+/**
+ * The share of runs with an attacker that use certificates. The attacker then presents a certificate for
+ * another identity.
+ */
 const attackerCertificatesShare = 0.5;
 
 /** Adds users, and usually a session hijacker, to some plans. */

@@ -1,5 +1,5 @@
-// Generates compound faults: correlated faults that independent random draws would rarely combine. Each
-// reproduces the scenario of a bug in a real system. No side effects.
+// Generates compound faults for the simulator: correlated faults that independent random draws would rarely
+// combine. Each reproduces the scenario of a bug in a real system. No side effects.
 
 import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault } from './faults.js';

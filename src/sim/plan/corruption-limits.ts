@@ -1,6 +1,7 @@
-// Limits disk corruption to what the cluster can survive. One fixed minority of machines is corrupted per
-// run, so every committed entry, being on a majority, keeps at least one clean copy. A single-node cluster
-// only crashes, since it has no peer to repair from. ../README.md lists the guarantees for each kind of run.
+// Limits the disk corruption in a simulated run to what the cluster can survive. One fixed minority of
+// machines is corrupted per run. Every committed entry is on a majority, so it keeps at least one clean copy.
+// A single-node cluster only crashes, since it has no peer to repair from. ../README.md lists the guarantees
+// for each kind of run.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Prng } from '../../base/prng.js';

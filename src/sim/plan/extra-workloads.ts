@@ -1,5 +1,6 @@
-// Adds watchers to a fifth of the plans and, independently, lease-based locks and the options of the etcd API to
-// a fifth each. All are added to a finished plan from separate random streams, so other plans are unaffected.
+// Adds extra workloads to simulation plans (plan.ts): watchers, lease-based locks, and the options of the
+// etcd API. Each is added independently to a fifth of the plans. All are added to a finished plan from
+// separate random streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
@@ -13,7 +14,8 @@ const largeBytesMax = 2_000_000;
 /** Adds watchers to some plans. */
 export function withWatchers(random: Prng, plan: Plan): Plan {
   if (!random.chance(watchedShare) || plan.clients.length === 0) return plan;
-  // Watchers at the same position can share one history read after a failover.
+  // In half of the runs all watchers start together, because watchers at the same position can share one
+  // history read after a failover.
   const atMs = random.integer(0, plan.safetyMs / 2);
   const isTogether = random.chance(0.5);
   const watchers = Array.from({ length: random.integer(1, 6) }, (): WatcherPlan => {

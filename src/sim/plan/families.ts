@@ -1,9 +1,10 @@
-// Generates a run's faults. Most seeds pick two to five fault families, each with its own intensity; some
-// pick none, one or all (swarm testing: omitting families finds more bugs than always using all).
+// Generates the faults of a simulated run. A family is a generator of one type of fault. Most seeds pick two
+// to five families, each with its own intensity; some pick none, one or all (swarm testing: omitting families
+// finds more bugs than always using all).
 //
-// Faults end with the safety phase, except on nodes outside the core (the majority that is healed; see
-// healed-quorum.ts). Any number of nodes may be down at once, because no data may be lost even without a
-// majority.
+// A run has a safety phase with faults, and then a healed phase in which a majority of the nodes (the core;
+// see healed-quorum.ts) must converge. Faults end with the safety phase, except on nodes outside the core.
+// Any number of nodes may be down at once, because no data may be lost even without a majority.
 
 import type { Prng } from '../../base/prng.js';
 import { enabledCorruptionKinds, pickVictims } from './corruption-limits.js';
@@ -236,7 +237,7 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
       const endMs = Math.min(scope.safetyMs, atMs + lengthMs);
       const drawn = family(random, scope, atMs, endMs).filter(hasEffect);
       faults.push(...drawn);
-      // Each round needs a leader to start with.
+      // Leave a gap after a succession fault, because the next one needs an elected leader to start with.
       if (name === 'succession') atMs = Math.max(atMs, ...drawn.map((fault) => fault.atMs + 2_000));
     }
     if (name === 'power' && random.chance(0.5)) faults.push(...clusterPowerLoss(random, scope));

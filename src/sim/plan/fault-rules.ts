@@ -1,6 +1,6 @@
-// One table of metadata for every fault kind: its description, its plan file fields, how it ends, how it can
-// be shrunk and how it harms a disk. A new kind does not compile until it is listed here and in the fault
-// driver, and a test fails if no generator produces it. This file holds data only.
+// One table of metadata for every fault kind of the simulator: its description, its fields in a plan file,
+// how it ends, how it can be shrunk and how it harms a disk. A new kind does not compile until it is listed
+// here and in the fault driver, and a test fails if no generator produces it. This file holds data only.
 
 import {
   boolean,

@@ -1,5 +1,6 @@
-// The types of all faults that a plan can contain. The fault driver injects them, fault-rules.ts holds their
-// metadata, and corruption-limits.ts limits corruption. Times are virtual milliseconds since the start of the run.
+// The types of all faults that a simulation plan (plan.ts) can contain. The fault driver injects them,
+// fault-rules.ts holds their metadata, and corruption-limits.ts limits corruption. Times are virtual
+// milliseconds since the start of the run.
 
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { UnsyncedFate } from '../world/disk/file.js';

@@ -1,5 +1,6 @@
-// Validators for plan files. Each checks one value and reports its path on failure. An object validator needs
-// a check for every field of its type, which the compiler enforces.
+// Validators for plan files, which hold the input of a simulated run as JSON. Each validator checks one value
+// and reports its path on failure. An object validator needs a check for every field of its type, which the
+// compiler enforces.
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
-// Reads and writes plans as JSON, so that a failing run can be saved, shared, edited and replayed. A plan
-// survives the round trip exactly. Reading is strict: a missing, mistyped or inconsistent field is rejected
-// with its path, because a misread plan would prove nothing.
+// Reads and writes plans (the complete input of a simulated run) as JSON, so that a failing run can be saved,
+// shared, edited and replayed. A plan survives the round trip exactly. Reading is strict: a missing, mistyped
+// or inconsistent field is rejected with its path, because a misread plan would prove nothing.
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits } from '../../kv/commands.js';

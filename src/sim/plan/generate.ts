@@ -1,5 +1,6 @@
-// Generates the plan for a seed. All random choices about a run are made here; running the plan uses only
-// stateless rolls derived from the same seed.
+// Generates the plan for a seed: the machines, clients, operations and faults of one simulated run. All
+// random choices about a run are made here. While the plan runs, further randomness comes only from rolls,
+// which are stateless draws derived from the same seed.
 
 import { Prng } from '../../base/prng.js';
 import { forceLeaderBeforeHealing, planCore } from './healed-quorum.js';
@@ -36,9 +37,15 @@ export interface PlanOptions {
   readonly shape?: string;
 }
 
-/** A run ends early once it converges. The slowest case rebuilds three of seven members in 4 KiB chunks. */
+/**
+ * The default time limit of the healed phase. A run ends early once it converges. The slowest case rebuilds
+ * three of seven members in 4 KiB chunks.
+ */
 const defaultHealMs = 120_000;
-/** In a shorter run no leader is elected before the other nodes are paused. */
+/**
+ * The shortest safety phase in which a chosen node is made leader by pausing the others. In a shorter run, no
+ * leader is elected before that pause.
+ */
 const forcedLeaderSafetyMsMin = 5_000;
 
 /**

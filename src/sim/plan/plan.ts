@@ -1,6 +1,6 @@
-// The types of a plan: a complete description of a run's environment, workload and faults. A plan stays valid
-// when a person or the shrinker removes parts of it. Times are virtual milliseconds since the start of the
-// run. generate.ts generates plans.
+// The types of a plan: a complete description of a simulated run's environment, workload and faults. A plan
+// stays valid when parts of it are removed, by a person or by the shrinker, which minimizes a failing plan.
+// Times are virtual milliseconds since the start of the run. generate.ts generates plans.
 
 import type { CorePlan, Fault } from './faults.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
@@ -78,7 +78,7 @@ export interface PlannedOperation {
   readonly condition: 'any' | 'absent' | 'known';
   /** The size of a put's value, extended if needed to make it unique. */
   readonly valueBytes: number;
-  /** Makes a put a transaction that also writes the key's twin. */
+  /** Makes a put a transaction that also writes the same value to a second key, called the key's twin. */
   readonly withTwin?: boolean;
   /** Only for transactions: one or more steps, each on a different key. */
   readonly steps?: readonly PlannedStep[];

@@ -1,5 +1,5 @@
-// Enables leader leases in some plans, and stale reads in others. Both are added to a finished plan from a
-// separate random stream, so other plans are unaffected.
+// Enables leader leases in some simulation plans (plan.ts), and stale reads in others. Both are added to a
+// finished plan from a separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import { leases } from './scenarios/leases.js';

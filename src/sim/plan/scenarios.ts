@@ -1,7 +1,7 @@
-// Scripted scenarios, used for a share of the seeds. Each sets up a coincidence that independent random
-// faults almost never produce. A scenario changes the settings, requests and faults of a generated plan; the
-// result is an ordinary plan that can be shrunk and replayed. It must stay within the guarantees in
-// ../README.md.
+// Scripted scenarios of the simulator, used for a share of the seeds. Each sets up a coincidence that
+// independent random faults almost never produce. A scenario changes the settings, requests and faults of a
+// generated plan (the input of a run); the result is an ordinary plan that can be shrunk and replayed. A
+// scenario must stay within the guarantees in ../README.md.
 
 import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault, type Route } from './faults.js';
@@ -62,7 +62,8 @@ export function applyScenario(random: Prng, drawn: Plan, only?: string): Plan | 
     sample -= percent;
     if (only === undefined ? sample >= 0 : name !== only) continue;
     const safetyMs = 20_000;
-    // Scenarios rely on election timing. A timeout close to the heartbeat interval only adds elections.
+    // Scenarios rely on election timing, so use `briskTiming` where the plan sets none. An election timeout
+    // close to the heartbeat interval would only add elections.
     const knobs = { ...briskTiming, ...drawn.knobs };
     const plan = {
       ...drawn,
@@ -196,8 +197,8 @@ function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
 }
 
 /**
- * A member loses its log or store. It then first hears from a peer that lacks entries it had acknowledged, or
- * its earlier messages arrive after it has restarted.
+ * A member loses its log or store. After the restart, either the first peer it hears from lacks entries that
+ * the member had acknowledged, or the member's earlier messages arrive late.
  */
 function forgotten(random: Prng, plan: Plan): ReturnType<Scenario> {
   const names = namesOf(plan);

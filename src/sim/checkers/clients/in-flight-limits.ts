@@ -1,6 +1,6 @@
-// Checks the leader's in-flight limits: an unresponsive follower must not make the leader's memory grow. The
-// check runs when the leader's state changes, not on every send, so an excess is seen at the latest with the
-// next entry.
+// A simulator check of the leader's in-flight limits: an unresponsive follower must not make the leader's
+// memory grow. The check runs when the leader's state changes, not on every send, so an excess is seen at the
+// latest with the next entry.
 
 import type { Observation, RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';
@@ -12,7 +12,7 @@ export interface InFlightLimits {
   readonly appendBytesMax: number;
 }
 
-/** A single entry may exceed the size limit of a message. */
+/** The allowance for one large entry, because a single entry may exceed the size limit of a message. */
 const entryBytesMax = 2 * 1_048_576;
 
 export class BoundsChecker implements RaftChecker {

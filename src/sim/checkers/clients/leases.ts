@@ -9,8 +9,8 @@ import { leaseKeys, type Holding } from '../../workloads/leaseholder.js';
 
 /**
  * `facts` is the complete history of the store, by ascending revision. `appliedUs` is when each revision was
- * first applied on any node. Returns the number of unguarded writes by a former holder. Those are legal, and
- * show that the run reached the case that guards exist for.
+ * first applied on any node. Returns the number of unguarded writes by a former holder. Such writes are
+ * legal. They show that the run reached the situation that fencing guards protect against.
  */
 export function checkLeases(
   holdings: readonly Holding[],

@@ -86,7 +86,8 @@ function checkMultiKeyDelete(
     if (budget.exhausted !== undefined) return { result: 'undecided', key, reason: budget.exhausted };
     refuted.push(wrong);
   }
-  // The union of the counterexamples for each instant refutes the delete.
+  // For each candidate instant of the delete, some key has a counterexample. Together these counterexamples
+  // show that no instant fits.
   const proofs = refuted.map((one) => checkKey(one.key, one.operations, new SearchBudget(limits), limits));
   const proof = new Set(proofs.flatMap((one) => (one.result === 'violation' ? one.smallest : [])));
   const smallest = [...new Set([...ofKeys.values()].flat())]

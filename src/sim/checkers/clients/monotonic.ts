@@ -47,7 +47,7 @@ export class MonotonicChecker implements RaftChecker {
   }
 
   private checkRestart(now: Observation, earlier: Observation): void {
-    // A rebuilt member may have lost its store as well.
+    // A member that was repaired after disk corruption may have lost its store as well as its log.
     if (now.stateMachine === undefined || isRebuilt(now, earlier)) return;
     const appliedIndex = now.stateMachine.appliedIndex;
     if (appliedIndex >= earlier.durableAppliedIndex) return;

@@ -38,7 +38,10 @@ function ageMsOf({ call }: OperationRecord, clockFrozenMs: number): number | und
   return level?.kind === 'bounded' ? level.maxStalenessMs * 1.01 + clockFrozenMs : undefined;
 }
 
-/** Without `ageMs` the operation serves only as evidence and is not checked. */
+/**
+ * `ageMs` is how stale the operation may be. Without it, the operation is not checked itself and serves only
+ * as evidence against others.
+ */
 function toTimed(operation: OperationRecord, ageMs: number | undefined): TimedOperation<OperationRecord> {
   const { calledUs, returnedUs = Infinity, result } = operation;
   return {

@@ -1,6 +1,6 @@
-// Checks linearizability by replay, with revisions as the witness order. Each response must match the store's
-// state at its revision, each value must appear in history as often as its outcome allows, and revisions must
-// respect real time. The check is sound and runs in near-linear time.
+// Checks a simulated run for linearizability by replay, with revisions as the witness order. Each response
+// must match the store's state at its revision, each value must appear in history as often as its outcome
+// allows, and revisions must respect real time. The check is sound and runs in near-linear time.
 
 import type { OperationRecord } from '../../history/history.js';
 import { checkAcknowledged } from '../raft/durability.js';

@@ -1,5 +1,6 @@
-// Indexes the store-wide revisions reported in a history file: which are taken, and so unavailable to a write
-// with an unknown revision, and how far the store had advanced at a given time.
+// Indexes the store-wide revisions reported in a history file. It shows which revisions belong to known
+// writes, so that a write with an unknown revision cannot have used them, and how far the store had advanced
+// at a given time.
 
 import type { HistoryOperation } from '../../history/file.js';
 import { isOwnRevision, reportedVersion } from './known-versions.js';

@@ -285,7 +285,7 @@ function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
     if (isOwn || mayComeFromUnknownWrite(value, source, evidence)) continue;
     const written = evidence.versions.find((other) => other.isOwn && other.value === value);
     const reason = `no write produced that value at revision ${revision}`;
-    // exactly-once.ts reports the same value at another revision.
+    // If a known write has this value at another revision, exactly-once.ts reports the problem.
     if (written === undefined) findings.add('readValue', reason, source);
   }
 }

@@ -1,5 +1,6 @@
-// Checks that session hijacking fails. A user who sends commands in another user's session must get DENIED,
-// or an error that reveals nothing about the session. Any change of state would show in the owner's results.
+// A simulator check that session hijacking fails. A user who sends commands in another user's session must
+// get DENIED, or an error that reveals nothing about the session. If such a command changed any state, the
+// owner's results would show it.
 
 import type { ServerFrame } from '../../../wire/clients/responses.js';
 import type { Violations } from '../violations.js';

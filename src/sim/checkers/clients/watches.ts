@@ -1,7 +1,7 @@
-// Checks watches against the store's history. Each watcher must receive exactly the writes to its keys: once,
-// in order, in complete revisions and with the right previous values. A progress notification must not skip
-// an event, a resync may happen only after compaction, and events lost unread with a process must be
-// delivered again.
+// Checks the watches of a simulated run against the store's history. Each watcher must receive exactly the
+// writes to its keys: once, in order, in complete revisions and with the right previous values. A progress
+// notification must not skip an event, and a resync may happen only after compaction. If a watcher's process
+// ends before it has read some events, those events must be delivered again.
 
 import { assertNever } from '../../../base/assert.js';
 import type { WatchPosition } from '../../../client/options.js';

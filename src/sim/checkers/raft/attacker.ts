@@ -1,7 +1,7 @@
-// Checks that an attacker who can reach every node but lacks the cluster secret has no effect. While a node
-// handles the attacker's message, it must not close any other link or pass any peer input to Raft, so no
-// term, vote, log or connection can be affected. An unauthenticated peer may learn only node names, its
-// link's nonce and error messages.
+// A simulator check that an attacker who can reach every node but lacks the cluster secret has no effect.
+// While a node handles the attacker's message, the node must not close any other link or pass any peer input
+// to Raft, so no term, vote, log or connection can be affected. An unauthenticated peer may learn only node
+// names, its link's nonce and error messages.
 
 import type { NodeId } from '../../../base/env.js';
 import { toHex } from '../../../base/bytes.js';
@@ -17,7 +17,7 @@ export class AttackerChecker {
   private readonly violations: Violations;
   private readonly attacker: string;
   private readonly isMember: (nodeId: string) => boolean;
-  /** With mTLS, the attacker must receive nothing at all. */
+  /** Whether the cluster uses mTLS. If so, the attacker must receive nothing at all. */
   isCertified = false;
   /** The node that is handling the attacker's input in the current event. */
   private receiver: NodeId | undefined;

@@ -1,5 +1,5 @@
-// Checks that every request completes within its timeout, and fails only with an expected error code. Other
-// checkers verify the contents of responses.
+// Checks that every request of a simulated client completes within its timeout, and fails only with an
+// expected error code. Other checkers verify the contents of responses.
 
 import { describeOperation, type OperationCall, type OperationRecord } from '../../history/history.js';
 import type { Violations } from '../violations.js';

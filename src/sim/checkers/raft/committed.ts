@@ -37,7 +37,10 @@ export class CommittedChecker implements RaftChecker {
   private readonly committed: Committed[] = [{ logHash: 0, term: 0, committedInTerm: 0 }];
   /** The state hash after each entry, from the first node that applied it. */
   private readonly stateHashes = new Map<LogIndex, string>();
-  /** For each rebuilt member that is still catching up, the commit index at the time of the rebuild. */
+  /**
+   * For each member that was repaired after disk corruption and is still catching up, the commit index at the
+   * time of the repair.
+   */
   private readonly catchUpTargets = new Map<NodeId, LogIndex>();
   /** Nodes whose state was altered by an injected fault and has not been rebuilt yet. */
   private readonly alteredNodes = new Set<NodeId>();
@@ -65,7 +68,10 @@ export class CommittedChecker implements RaftChecker {
     this.committed[index] = { logHash: 0, term, committedInTerm: term };
   }
 
-  /** Whether reports of differing state hashes are expected. Never reset, because they may arrive late. */
+  /**
+   * Whether reports of differing state hashes are expected. The flag is never reset, because such reports may
+   * arrive late.
+   */
   hasAlteredState = false;
 
   /** Records that an injected fault altered the node's state. */
@@ -181,7 +187,8 @@ export class CommittedChecker implements RaftChecker {
 
   private checkCompleteness(now: Observation): void {
     let index = this.lastIndex;
-    // A leader may learn of its election late, so it need not have entries committed in its term or later.
+    // A leader may learn of its election late, so entries that were committed in its own term or a later one
+    // may be missing from its log. Skip those entries.
     while (index > 0 && (this.committed[index]?.committedInTerm ?? 0) >= now.currentTerm) index--;
     // The log's base entry was already compared when the replica started.
     if (index < now.log.baseIndex) return;

@@ -1,6 +1,6 @@
-// Checks that running members agree on committed entries, although some may lag. This is the guarantee that
-// remains after a disk rollback loses committed entries: a member that holds what the majority lost must
-// detect that, report it and stop serving.
+// A simulator check that running members agree on committed entries, although some members may lag. This is
+// the guarantee that remains after a disk rollback loses committed entries: a member that still holds entries
+// that the majority lost must detect the divergence, report it and stop serving.
 
 import type { RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';

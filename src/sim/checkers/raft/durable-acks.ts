@@ -1,9 +1,10 @@
 // Checks that votes and acknowledgements survive crashes: "Updated on stable storage before responding to
-// RPCs" (Figure 2). They are recorded from outgoing messages and must be durable when sent. After a restart
-// the node must still have its term, its vote and every acknowledged entry that it has not replaced.
+// RPCs" (Figure 2). The checker records them from outgoing messages, and they must be durable when sent.
+// After a restart the node must still have its term, its vote and every acknowledged entry that it has not
+// replaced.
 //
-// A node with a corrupt disk may forget them, so it must not vote or stand for election until it has caught
-// up.
+// A node whose corrupt disk was repaired (rebuilt) may forget its votes and acknowledgements, so it must not
+// vote or stand for election until it has caught up.
 
 import { assertNever } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
@@ -99,9 +100,10 @@ export class DurableAckChecker implements RaftChecker {
   }
 
   /**
-   * Checks a rebuilt member's starting term and vote. Any leader was elected by a majority, which includes a
-   * peer that the member consulted, so the member starts in at least that leader's term. It must not be free
-   * to vote in a term in which it may already have voted.
+   * Checks a rebuilt member's starting term and vote. During a repair the member asks its peers for their
+   * terms. Any leader was elected by a majority, which includes one of those peers, so the member starts in
+   * at least that leader's term. The member must not be free to vote in a term in which it may already have
+   * voted.
    */
   private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: Commitments): void {
     if (currentTerm < commitments.followedTerm) {

@@ -55,7 +55,8 @@ export class DurableVoteChecker {
     if (candidate === undefined) return;
     const votes = this.votes.get(message.from);
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
-    // A durable vote is written again with each later commit index.
+    // A vote that is already durable may also be in flight, because the hard state is written again with each
+    // later commit index.
     if (votes === undefined || isThis(votes.saved) || !votes.unsaved.some(isThis)) return;
     const text = `the vote for ${candidate} in term ${message.term} was sent before it was durable`;
     this.violations.add('durableVote', message.from, text);

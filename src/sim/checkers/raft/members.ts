@@ -55,7 +55,8 @@ export class MembersChecker implements RaftChecker {
       this.appended.set(nameOf(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
       this.checkPromotions(now.nodeId, index, decodeMembers(entry.payload));
-      // Otherwise two leaders could commit disjoint configurations (raft-dev, July 2015).
+      // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
+      // could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
         this.add(
           now.nodeId,

@@ -98,8 +98,8 @@ export interface RaftChecker {
 
 /**
  * Whether a newly observed replica was rebuilt from a corrupt disk, and so may have forgotten votes and
- * acknowledgements. A started repair must have completed: an interrupted one leaves the corruption to be
- * detected again, and starts no replica.
+ * acknowledgements. It is enough to know that a repair began: an interrupted repair starts no replica and
+ * leaves the corruption to be detected again, so the repair must have completed.
  */
 export function isRebuilt(now: Observation, earlier: Observation | undefined): boolean {
   return now.isCatchingUp && now.repairsBegun > (earlier?.repairsBegun ?? 0);

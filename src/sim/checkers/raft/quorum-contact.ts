@@ -27,7 +27,9 @@ interface Leadership {
   awakeMs: number;
 }
 
-/** A longer gap between steps may have been a pause. */
+/**
+ * The most that one gap between two steps counts as active time, because a longer gap may have been a pause.
+ */
 const idleMsMax = 50;
 
 export class QuorumContactChecker {
@@ -68,8 +70,9 @@ export class QuorumContactChecker {
     if (input.kind === 'message' && isFromFollower(input.message, known.term)) {
       known.lastContactMs.set(input.message.from, input.now);
     }
-    // Time past the deadline is caused by an overloaded event loop, so it does not count. That also holds if
-    // this step is the late timer itself, and has postponed the next one.
+    // Time past the timer's deadline is caused by an overloaded event loop, so it does not count as active
+    // time. This also holds if the step is the late timer itself, which postpones the quorum check to the
+    // next timer.
     const waitedMs = Math.min(input.now, known.deadlineMs) - known.steppedMs;
     known.awakeMs += Math.max(0, Math.min(waitedMs, idleMsMax));
     known.steppedMs = input.now;

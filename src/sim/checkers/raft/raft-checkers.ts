@@ -1,5 +1,5 @@
-// Runs all Raft checkers with one call per event. Most events change nothing relevant, so a fast path detects
-// that with a few comparisons and no allocation.
+// Runs all of the simulator's Raft checkers with one call per event. Most events change nothing relevant, so
+// a fast path detects that with a few comparisons and no allocation.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';

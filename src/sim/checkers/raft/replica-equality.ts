@@ -1,10 +1,10 @@
-// Compares the replicas' store records at the end of a run. (During the run, committed.ts compares state
-// hashes.)
+// Compares the replicas' store records at the end of a simulated run. (During the run, committed.ts compares
+// state hashes.)
 //
-// Replicas at the same applied index must be byte-identical in history, heads, tombstones, sessions and
-// metadata, ignoring compacted records that await garbage collection. Each must also be self-consistent: its
-// incremental content and table hashes match its records, each key's head is its newest version, and every
-// record has a known kind.
+// Replicas at the same applied index must be byte-identical in history, heads (the latest state of each key),
+// tombstones, sessions and metadata, ignoring compacted records that await garbage collection. Each replica
+// must also be self-consistent: its incremental content and table hashes match its records, each key's head
+// is its newest version, and every record has a known kind.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { recordKindOf } from '../../../kv/record-kinds.js';

@@ -23,9 +23,10 @@ export type SearchResult =
   | { readonly kind: 'undecided'; readonly reason: string };
 
 /**
- * Searches for an order that explains every response, consuming `budget`. The first pass lets optional
- * operations repeat, which needs far fewer configurations because uses are not counted. If it finds no order,
- * none exists. The exact pass runs only in the rare case that the order found repeats an operation.
+ * Searches for an order that explains every response, consuming `budget`. Optional operations are those with
+ * an unknown outcome. The first pass lets each of them take effect repeatedly, which needs far fewer
+ * configurations because uses are not counted. If that pass finds no order, none exists. The exact pass runs
+ * only in the rare case that the order found repeats an operation.
  */
 export function searchLinearization(register: PrunedRegister, budget: SearchBudget): SearchResult {
   const result = new Search(register, budget, 'repeatable').run();
@@ -60,7 +61,10 @@ class Search {
   /** By value: 1 if optional operations need it. */
   private readonly neededByOptional: Uint8Array;
   private readonly writers: Int32Array;
-  /** The number of uses of each optional class. `repeats` counts uses beyond the available operations. */
+  /**
+   * The number of uses of each optional class, a group of interchangeable optional operations. `repeats`
+   * counts uses beyond the available operations.
+   */
   private readonly used: number[];
   private repeats = 0;
   /** Operations lifted, in order. */
@@ -350,9 +354,9 @@ interface Frame {
   /** The choice used the class more often than it has operations. */
   readonly isRepeat: boolean;
   /**
-   * The choice was an optional write that is still unread, so the next operation must read it. The other
-   * choices were available before that write with fewer uses, so this configuration can be memoized like any
-   * other.
+   * The choice was an optional write that is still unread, so the next operation must read it. This
+   * restriction does not prevent memoizing the configuration: the choices that it excludes were already
+   * available before that write, with fewer uses of optional operations.
    */
   isUnseen: boolean;
   /** The next list node to try. */

@@ -4,13 +4,19 @@
 
 import type { SearchBudget } from './search-budget.js';
 
-/** Keeping more count vectors is rarely worth the cost of comparing them. */
+/**
+ * The most vectors of use counts that are kept for one configuration. Keeping more is rarely worth the cost
+ * of comparing them.
+ */
 const usedCountsMax = 1_000;
 
 /** Comparing this many counts takes about as long as one search step. */
 const countsPerStep = 4;
 
-/** Spread arguments live on the stack, so their number is limited. */
+/**
+ * The most numbers that are spread into one call. Spread arguments live on the stack, so their number is
+ * limited.
+ */
 const spreadMax = 10_000;
 
 /**

@@ -107,8 +107,8 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
       );
     }
     sizeOf.set(operation, size);
-    // The add goes between the first read that contains it and the previous read. The order of several adds
-    // in that gap is unknown.
+    // Order the add between the first read that contains its member and the previous read. The order of
+    // several adds in that gap is unknown.
     if (size < Infinity || operation.out.st === 'ok') timed.push(timedAt(operation, size - 0.5));
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {

@@ -47,7 +47,7 @@ function asHistory({ client, call, calledUs, returnedUs, result }: OperationReco
     return [toOperation(result?.kind === 'failed' ? statuses[result.outcome] : 'unknown', call.steps)];
   }
   const read = toOperation('ok', result.steps);
-  // Its reads must be correct even if a conflict prevented its writes.
+  // The transaction's reads must be correct even if a conflict prevented its writes.
   return result.code === 'OK' ? [read] : [toOperation('fail', call.steps), read];
 }
 

@@ -1,6 +1,6 @@
-// The membership churn scenario. A cluster of one to five nodes grows and shrinks while other faults occur.
-// Nodes are moved, lost and replaced (also under the same name while the old process still runs), and some
-// requests are duplicated. The final members must converge.
+// The simulator's membership churn scenario. A cluster of one to five nodes grows and shrinks while other
+// faults occur. Nodes are moved, lost and replaced (also under the same name while the old process still
+// runs), and some requests are duplicated. The final members must converge.
 
 import type { Prng } from '../../../base/prng.js';
 import { membersMax } from '../../../server/config/members.js';
@@ -16,7 +16,10 @@ const bootstrappedMs = 2_000;
 /** No change is requested this close to the end of the safety phase. */
 const lastMs = 1_500;
 
-/** Excludes corruption, which this scenario generates itself for one founding member. */
+/**
+ * The fault families that may run alongside. Corruption is excluded, because this scenario generates it
+ * itself for one founding member.
+ */
 const otherFamilies = familyNames.filter(
   (name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name),
 );

@@ -1,5 +1,5 @@
-// Scenarios in which replicas diverge: a disk rollback makes a majority lose committed entries, or a member's
-// state no longer matches its log. ../README.md lists the guarantees that remain.
+// Simulator scenarios in which replicas diverge: a disk rollback makes a majority lose committed entries, or
+// a member's state no longer matches its log. ../README.md lists the guarantees that remain.
 
 import type { Prng } from '../../../base/prng.js';
 import { forceLeader } from '../compound-faults.js';

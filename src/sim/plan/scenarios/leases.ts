@@ -1,6 +1,6 @@
-// The leader lease scenario. A leader is replaced while a client keeps reading from it, in each of the ways
-// in which it could overestimate its lease. That client can reach no other node, so it does not learn of the
-// new leader first.
+// The simulator's leader lease scenario. A leader is replaced while a client keeps reading from it. Each
+// round tries one of the ways in which the leader could overestimate its lease. The reading client can reach
+// no other node, so it does not learn of the new leader first.
 
 import type { Prng } from '../../../base/prng.js';
 import { forceLeader } from '../compound-faults.js';
@@ -37,8 +37,8 @@ const firstRoundMs = 2_000;
 /** Long enough for cut links to reconnect before the next round. */
 const roundMs = 3_500;
 /**
- * The followers are paused long enough to forget the previous leader, and see the vote request first when
- * they resume.
+ * How long the followers are paused to make the chosen node the leader. It is long enough for them to forget
+ * the previous leader, and they see the vote request first when they resume.
  */
 const forceLeaderMs = 700;
 const isolatedMs = 1_500;
@@ -48,7 +48,7 @@ export function leases(random: Prng, drawn: Plan): Plan {
   const { core, watchers, ...plan } = drawn;
   void [core, watchers];
   const machines = plan.machines.slice(0, 3);
-  // Always the same node, because pausing the others would depose a different leader.
+  // Every round uses the same leader. Otherwise pausing the other nodes would depose the current leader.
   const leader = random.integer(0, 2);
   const clients = plan.clients.map(({ name }): ClientPlan => {
     return { name, consistency: { kind: 'leaderLease' }, concurrency: 50, timeoutMs: 3_000 };

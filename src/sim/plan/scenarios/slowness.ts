@@ -1,6 +1,7 @@
-// Scenarios that are slow but not broken, with production timing: syncs that take seconds, round trips of
-// half a second, CPU starvation, and a leader killed while the remaining disks stall. Each sets `Plan.steady`
-// to require a stable leader and continuing writes, and must not require more than kvorum guarantees.
+// Simulator scenarios that are slow but not broken, with production timing: syncs that take seconds, round
+// trips of half a second, CPU starvation, and a leader killed while the remaining disks stall. Each sets
+// `Plan.steady` to require a stable leader and continuing writes, and must not require more than kvorum
+// guarantees.
 
 import type { Prng } from '../../../base/prng.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
