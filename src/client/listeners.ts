@@ -9,7 +9,7 @@ import { platform } from './links/platform.js';
 type Name = keyof ClientEvents;
 type Listener = (event: never) => unknown;
 
-/** Per event. More than this indicates a listener leak. */
+/** The most listeners of one event. More than this indicates a listener leak. */
 export const listenersMax = 100;
 
 export class Listeners {

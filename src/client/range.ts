@@ -17,8 +17,8 @@ export type RangeQuery = EngineRange;
 
 /**
  * The page size. A node could return ten times as many records, but it would then hold them long enough for
- * them to reach V8's old generation, which costs about 80 MB for a long range. With the node's one look-ahead
- * record, a page is exactly two of the node's read slices.
+ * them to reach V8's old generation, which costs about 80 MB for a long range. The node reads in chunks of
+ * 500 and reads one extra record to learn whether more follow, so 999 takes exactly two chunks.
  */
 const pageRecordsMax = 999;
 
@@ -62,7 +62,8 @@ export class PagedRange implements EntryRange {
         ...query,
         limit: Math.min(query.limit, pageRecordsMax),
       });
-      // Only the first page sets the revision: by a later page, another iteration may have started.
+      // Only the first page sets `revision`. By the time a later page arrives, a newer iteration of this
+      // range may have set its own.
       if (query === this.#query) this.#revision = page.revision;
       for (const record of page.records) {
         yield new Entry(record);

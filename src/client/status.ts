@@ -64,7 +64,10 @@ export async function readStatus(
   };
 }
 
-/** Where a member's address may not work from here, a connected node is asked for its status as well. */
+/**
+ * Requests a member's status. If the member's address may be unreachable from this client, a connected node
+ * is also asked to fetch that status, and the first success is used.
+ */
 async function statusOf(
   engine: ClientEngine,
   nodeId: string | undefined,
@@ -76,7 +79,8 @@ async function statusOf(
   if (nodeId === undefined || endpoint === undefined) return direct;
   const relayed = send({ kind: 'status', endpoint, nodeId });
   return Promise.any([direct, relayed]).catch(() =>
-    // INVALID_ARGUMENT: this engine does not dial members, so only the relayed error describes the member.
+    // Both failed, so report the direct error. The exception is INVALID_ARGUMENT, which only means that this
+    // client does not dial members; the relayed error then describes the member.
     direct.catch((error: unknown) => (KvorumError.is(error, 'INVALID_ARGUMENT') ? relayed : direct)),
   );
 }

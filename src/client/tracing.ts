@@ -66,7 +66,8 @@ export function traceRequest(request: EngineRequest, pending: Promise<EngineResu
 function errorOf(request: EngineRequest, result: EngineResult | KvorumError): KvorumError | undefined {
   if (result instanceof KvorumError) return callError(result, request);
   if (request.kind !== 'write' || result.kind !== 'written' || result.code === 'OK') return undefined;
-  // A `ConflictError` holds the current value.
+  // Publish a plain error, because a `ConflictError` holds the key's current value, and traces must not
+  // contain values.
   const { code, message, outcome, details } = conflictError(request.operation, result);
   return new KvorumError(code, message, { outcome, details });
 }

@@ -114,7 +114,7 @@ export class SharedLeases {
   #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
     for (const lease of this.#byBucket.get(bucket.name) ?? []) {
       if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
-      // Round down to whole milliseconds, so that a burst of writes needs few renewals.
+      // Round down to whole milliseconds, so that writes within one millisecond do not each renew the lease.
       const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.since));
       if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
       if (bucket.isRenewed) return this.#renew(lease, now, untilMs);

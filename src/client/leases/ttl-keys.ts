@@ -38,7 +38,7 @@ type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Prom
  * write uses.
  */
 const retriesMax = 10;
-/** A lease can hold this many keys, even if all have the maximum length. */
+/** The number of keys that a lease can always hold, even if all have the maximum length. */
 const alwaysFittingKeys = 1_000;
 
 export class TtlKeys {
@@ -131,7 +131,8 @@ export class TtlKeys {
       return true;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      // Under a leader of an older version a gateway rejects every grant at once, so retries would spin.
+      // Do not retry an unsupported grant. While the leader runs an older version, a node's HTTP or etcd
+      // gateway rejects every grant at once, so the retries would be a busy loop.
       const isUnsupported = error.details['cause'] === 'UNSUPPORTED';
       const mayPass = (isTransient(error) && !isUnsupported) || error.code === 'LEASE_NOT_FOUND';
       if (mayPass && scope.end === undefined && this.#engine.nowMs() < untilMs) return false;

@@ -1,5 +1,6 @@
-// TLS connections to nodes. A socket is handed out only after the node's identity is verified, so no request
-// data can be sent before. Sessions are never resumed, because node:tls skips name checks on resumption.
+// Opens the client's TLS connections to nodes. A socket is handed out only after the node's identity is
+// verified, so no request data can be sent before that. TLS sessions are never resumed, because node:tls
+// skips name checks on resumption.
 
 import type { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, connect, type TLSSocket } from 'node:tls';
@@ -65,7 +66,8 @@ export class TlsDial {
     this.#used = credentials;
     const expected = credentials.servername ?? host;
     let peerCertificate: X509Certificate | undefined;
-    // Node gives the leaf only once: each later call returns the next certificate of the chain.
+    // Cache the certificate, because Node returns the leaf only once: each later call returns the next
+    // certificate of the chain.
     const certificate = (): X509Certificate | undefined =>
       (peerCertificate ??= socket.getPeerX509Certificate());
     const settle: SocketCallback = (error, socket) => {
@@ -86,7 +88,8 @@ export class TlsDial {
     this.#socket = socket;
     if (!this.#holdsProcess) socket.unref();
     socket.once('connect', () => (this.#isConnected = true));
-    // Node emits this before it verifies the chain and destroys a rejected socket. Bun emits it after.
+    // Read the certificate in the `secure` event, so that an error can describe it. Node emits that event
+    // before it verifies the chain and destroys a rejected socket. Bun emits it afterwards.
     socket.prependListener('secure', certificate);
     socket.once('secureConnect', () => {
       if (!socket.isSessionReused()) {
@@ -136,7 +139,9 @@ function verifyNodeIdentity(
       if (kind !== 'node')
         return certificateRejection(peerCertificate, 'it is a user certificate, not a node certificate');
     }
-    // A node without a URI is named by `tls.names` of the cluster file, which clients do not have.
+    // If both certificates name the cluster in a URI, that is proof enough. Otherwise check the host name:
+    // nodes identify a certificate without a URI by `tls.names` in the cluster file, but clients do not have
+    // that file.
     const isOfOwnCluster = cluster !== undefined && uri !== undefined;
     if (isOfOwnCluster || checkServerIdentity(host, peerCertificate.toLegacyObject()) === undefined)
       return undefined;

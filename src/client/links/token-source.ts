@@ -19,16 +19,25 @@ export function tokenSourceOf(given: unknown): TokenSource | undefined {
   return () => Promise.resolve(token);
 }
 
-/** A token that was read from a file usually ends with a line feed. */
+/**
+ * Returns the token without surrounding whitespace, or `undefined` if it is malformed. A token that was read
+ * from a file usually ends with a line feed.
+ */
 function tokenOf(given: unknown): string | undefined {
   const text = typeof given === 'string' ? given.trim() : '';
   return tokenIdOf(text) === undefined ? undefined : text;
 }
 
-/** A call that hangs is shared no longer than this, so that a later connection can try again. */
+/**
+ * How long connections share one pending call of the `token` function. The limit lets a later connection try
+ * again if that call hangs.
+ */
 const sharedMsMax = 5_000;
 
-/** Connections that open together share one call, which may be a login. */
+/**
+ * Wraps the user's `token` function, so that connections that open together share one call. Each call may be
+ * a login.
+ */
 function sharedCalls(read: () => unknown): TokenSource {
   let pending: { readonly token: Promise<string>; readonly startedMs: number } | undefined;
   return () => {

@@ -1,7 +1,8 @@
-// Finds the contenders that arrived before a given token, without reading the whole wait queue. A range read
-// cannot select them, because keys sort by lease id and not by arrival. `arrivedBetween` reads history, and
-// `olderThan` searches the keys. Both may return contenders that have left since, but never omit one that is
-// still queued.
+// Finds the contenders (holders and waiters) of a lock that arrived before a given fencing token, without
+// reading the lock's whole wait queue. A contender's token is the revision that created its key. A range read
+// cannot select by token, because the keys sort by lease id and not by arrival. `arrivedBetween` reads
+// history, and `olderThan` searches the keys. Both may return contenders that have left since, but never omit
+// one that is still queued.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';

@@ -1,5 +1,6 @@
-// Leader election: a lock whose key identifies the leader. The winner leads until its lease ends or its
-// function returns, and other clients can observe the current leader.
+// Leader election for applications (`kv.lead`, `kv.leader`), unrelated to Raft's: a lock whose key identifies
+// the leader. The winner leads until its lease ends or its function returns, and other clients can observe
+// the current leader.
 
 import { KvorumError } from '../../base/errors.js';
 import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';

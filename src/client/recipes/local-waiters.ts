@@ -17,8 +17,8 @@ export class LocalWaiters {
   /** The number of calls in progress, including those whose key is still being written. */
   calls = 0;
   /**
-   * No contender has a token below this revision. New contenders always get larger tokens, so this stays
-   * true.
+   * No holder or waiter of the lock has a fencing token below this revision. Later arrivals always get larger
+   * tokens, so this stays true.
    */
   clearBelow: Revision = 0;
   readonly #name: string;

@@ -45,8 +45,8 @@ export interface LocksCalls {
 }
 
 /**
- * A contender that joins the wait queue reads this many keys more than the lock has permits. One request then
- * covers a short wait queue.
+ * A contender that joins the wait queue also reads some of its keys: the number of permits plus this many.
+ * One request then covers a short wait queue.
  */
 const sampleExtra = 3;
 
@@ -105,7 +105,7 @@ export class Locks {
       if (request.lease !== undefined) return await this.#acquireWith(request.lease, request, scope);
       let hasQueued = isRetry;
       for (;;) {
-        // The lease grant and the contender's key are pipelined.
+        // Do not wait for the lease grant: the write of the contender's key is pipelined after it.
         const lease = this.#calls.begin(request.ttlMs);
         try {
           return await this.#acquireWith(lease, request, scope, lease);

@@ -1,11 +1,12 @@
-// Defines the lock modes, and the rules for which earlier contenders block a waiter in each mode.
+// Defines the lock modes, and the rules for which earlier contenders (holders and waiters) block a waiter in
+// each mode.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Contender } from './wait-queue.js';
 
 /**
- * The mode of a lock: exclusive, shared, or a semaphore with a number of permits. It is stored as the value
- * of the contender's key.
+ * The mode of a lock: exclusive, shared, or `places N` for a semaphore with N permits. It is stored as the
+ * value of the contender's key.
  */
 export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
 

@@ -6,8 +6,8 @@ import type { Candidacy } from './elections.js';
 import type { LockRequest } from './locks.js';
 
 /**
- * The default TTL of a recipe's lease. It is long enough for the cluster to replace a Raft leader that is
- * partitioned or has a hung disk.
+ * The default TTL of the lease of a lock, election, barrier or queue. It is long enough for the cluster to
+ * replace a Raft leader that is partitioned or has a hung disk.
  */
 export const defaultTtlMs = 15_000;
 

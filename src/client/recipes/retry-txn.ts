@@ -1,5 +1,6 @@
-// Retries a recipe's writes until their outcome is known, even if the caller has given up. A key that
-// appeared after its client gave up, or remained after a release, would block all other contenders.
+// Retries the writes of locks, elections and queues until their outcome is known, even if the caller has
+// given up. A key that appeared after its client gave up, or remained after a release, would block all other
+// waiters.
 
 import { KvorumError } from '../../base/errors.js';
 import { timeoutMsMax } from '../../wire/limits.js';

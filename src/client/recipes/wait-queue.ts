@@ -226,7 +226,10 @@ export async function guardError(
   return new KvorumError('GUARD_FAILED', `${error.message}; ${now}`, { details: { token } });
 }
 
-/** The write has already failed, so looking up the holder must be quick. */
+/**
+ * The time limit for looking up the holder. It is short because the write has already failed, and the caller
+ * is waiting for the error.
+ */
 const holderLookupMs = 1_000;
 /** 1 .. 2^53-1 in hexadecimal. */
 const leaseIdPattern = /^[1-9a-f][0-9a-f]{0,13}$/;

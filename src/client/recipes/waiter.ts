@@ -1,6 +1,7 @@
-// Waits until one contender may hold the lock. The waiter watches only its blockers, the nearest earlier
-// contenders that conflict with it: one for a lock, and `permits` for a semaphore. It cannot acquire the lock
-// before one of them leaves, so other releases need not wake it.
+// Waits until one contender for a lock (a caller with a key in its wait queue) may hold the lock. Contenders
+// are ordered by token, the revision that created their key. The waiter watches only its blockers, the
+// nearest earlier contenders that conflict with it: one for a lock, and `permits` for a semaphore. It cannot
+// acquire the lock before one of them leaves, so other releases need not wake it.
 //
 // The floor is the lowest token down to which the waiter knows the wait queue. Invariant: every existing
 // contender that conflicts with this one and has a token from `floor` to `token - 1` is in `blockers`.
@@ -95,7 +96,8 @@ export class Waiter {
         this.#confirmedAt = undefined;
       }
     }
-    // A shared waiter knows nothing about the shared holders before it.
+    // Record for this client's other waiters that no older contender is left. A shared waiter cannot, because
+    // it has not tracked the shared holders before it.
     if (mode !== 'shared')
       local.clearBelow = Math.max(local.clearBelow, this.#blockers[0]?.token ?? this.#token);
   }

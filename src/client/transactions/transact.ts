@@ -28,7 +28,8 @@ export async function transact<T>(
   let attempt = new Attempt(call);
   const cancelDeadline = engine.deadline(deadlineMs, (isClosed) => {
     if (isClosed) waitScope.stop(uncommitted('CLOSED', 'the client was closed'));
-    // A pending read has the same deadline, and its error says why the cluster did not respond.
+    // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
+    // did not respond.
     else if (!attempt.isReading) waitScope.stop(timedOut());
     else attempt.expireWithNextRead();
   });

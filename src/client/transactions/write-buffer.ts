@@ -1,5 +1,5 @@
-// The buffered writes and expectations of one attempt of `transact`. It holds one write per key, since a
-// transaction must not write a key twice, and can roll back to a savepoint.
+// The buffered writes and expectations (compares from `tx.expect()`) of one attempt of `transact`. It holds
+// one write per key, since a transaction must not write a key twice, and can roll back to a savepoint.
 
 import { toByteString, toBytes, type ByteString } from '../../base/bytes.js';
 import type { Compare, TransactionStep } from '../../kv/commands.js';

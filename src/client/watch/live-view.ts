@@ -1,6 +1,7 @@
-// A live view: a local copy of a range, kept up to date by a watch. Whole revisions are applied atomically,
-// so readers never see half a transaction or a mix of two revisions. After a compaction, a resync replaces
-// the entries and readers get the difference.
+// Implements `kv.live()`: a local copy of a key range (a live view), kept up to date by a watch. Whole
+// revisions are applied atomically, so readers never see half a transaction or a mix of two revisions. If the
+// watch falls behind a compaction, it receives the full current state (a resync). That state replaces the
+// entries, and readers get the difference.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

@@ -1,5 +1,6 @@
-// The pending `next` calls of an async iterator, served in order. Every `beginWait` on the engine must be
-// matched by an `endWait`.
+// The pending `next` calls of one of the client's async iterators (watches, backups), served in order. Each
+// pending call is reported to the engine with `beginWait`, which keeps the process alive and must be matched
+// by an `endWait`.
 
 import type { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';

@@ -1,6 +1,7 @@
-// Keeps a watch running across node failures: when a stream ends, a new one resumes exactly after the last
-// change received. A silent or stalled node is replaced by another. A change is never delivered twice, and
-// never skipped without a resync.
+// Keeps a client's watch running across node failures: when a stream ends, a new one resumes exactly after
+// the last change received. A silent or stalled node is replaced by another. A change is never delivered
+// twice. Changes are skipped only by a resync, in which the node sends a snapshot of the watched keys because
+// their history was compacted.
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -205,7 +206,8 @@ export class Subscription {
 
   private checkSilence(): void {
     const nowMs = this.engine.nowMs();
-    // A reader that does not read has no credit left, so silence is expected.
+    // The node cannot send while the reader has not consumed earlier batches (flow control), so silence is
+    // expected.
     if (this.sink.hasUnread()) this.receivedAtMs = nowMs;
     if (nowMs - this.receivedAtMs >= silenceMsMax) this.move();
     else this.silence.set(this.receivedAtMs + silenceMsMax);
@@ -225,7 +227,8 @@ export class Subscription {
       if (batch !== undefined) this.sink.arrived({ batch, bytes: 0, from });
       batch = next;
     }
-    // A requested start revision may be in the future. Do not record it, or weaker reads would wait for it.
+    // Record only revisions that the node has reported. The start revision that the caller requested may be
+    // in the future, and the client's non-linearizable reads would then wait for it.
     if (this.cursor !== undefined && this.cursor !== requested)
       this.engine.observeRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.

@@ -1,5 +1,5 @@
-// A watch as an async iterator. It buffers unread batches up to the stream's window, so a reader that stops
-// pauses only its own stream.
+// Implements `kv.watch()` as an async iterator. It buffers unread batches up to the stream's flow-control
+// window, so a reader that stops pauses only its own stream.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -79,7 +79,8 @@ export class OpenWatch implements Watch {
     const waiting = this.#batches[this.#next];
     if (waiting === undefined) return this.#pendingReads.wait();
     this.#next++;
-    // Trim before all is read, because a slow reader never drains the buffer.
+    // Drop the batches that were read once they are half of the buffer. Waiting until it is empty would leak,
+    // because a slow reader never drains it.
     if (2 * this.#next >= this.#batches.length) this.#forgetTaken();
     this.#take(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
@@ -113,7 +114,7 @@ export class OpenWatch implements Watch {
   }
 
   #dropUnread(): void {
-    // `await using` calls this a second time.
+    // Keep the flag once it is set: `await using` calls this a second time, when nothing is unread any more.
     this.#isCut ||= this.#hasUnread;
     this.#batches = [];
     this.#next = 0;

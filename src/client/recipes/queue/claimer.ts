@@ -50,8 +50,8 @@ export class Claimer {
   readonly #keys: QueueKeys;
   readonly #pageKeysMax: number;
   /**
-   * The number of claimed or reserved items in the last view. It determines the size of the first page of the
-   * next read.
+   * The number of items in the last view that were claimed, or reserved for clients that wait ahead of this
+   * one. It determines the size of the first page of the next read.
    */
   #skipped = 0;
   /**

@@ -68,7 +68,8 @@ export class Dispatcher {
     return new Promise((resolve, reject) => {
       const consumer: Consumer = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
       consumers.add(consumer);
-      // A taker leaves its set in the same step in which it is settled, so no job goes to one that gave up.
+      // A call leaves `consumers` in the same synchronous step in which it is settled, so no job goes to a
+      // call that has given up.
       scope.onEnd((error) => this.#dismiss(consumers, [consumer], error));
       if (!this.#loops.has(consumers)) this.#loops.set(consumers, this.#serve(consumers));
     });
