@@ -1,7 +1,8 @@
 // Admission control: separate connection limits for unauthenticated connections, clients and members, so that
-// no kind can starve another. A connection is unauthenticated until its hello is accepted. When that pool is
-// full, the longest-idle connection of the address with the most connections is evicted. This class only
-// decides; the listener closes the sockets.
+// no kind can starve another. A slot is one place within the limit for clients or for members. A connection
+// is unauthenticated until its hello is accepted. When the pool of unauthenticated connections is full, the
+// longest-idle connection of the address with the most connections is evicted. This class only decides; the
+// listener closes the sockets.
 
 import type { Origin } from '../base/env.js';
 

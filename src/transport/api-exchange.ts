@@ -1,5 +1,6 @@
-// One request to a mounted API and its response, on a node:http connection. It bounds the size and the time of
-// the request's body, and disconnects a caller that does not read the response.
+// One request to an API that is mounted on the node's listener (api-mounts.ts), and its response, on a
+// node:http connection. This class limits the size of the request's body and the time it takes to arrive, and
+// disconnects a caller that does not read the response.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Identity, Origin } from '../base/env.js';
@@ -24,7 +25,10 @@ const bodyProgressBytesMin = 64 * 1_024;
  * connection, and the caller would lose the response.
  */
 const lingerMs = 2_000;
-/** Longer text is written as bytes, because the shared buffer budget looks at off-heap memory first. */
+/**
+ * Longer text is converted to a Buffer before it is written. The shared buffer budget (buffer-budget.ts) is
+ * checked only when off-heap memory is high, and strings do not count towards that memory.
+ */
 const textLengthMax = 16 * 1_024;
 const noBytes = new Uint8Array(0);
 

@@ -17,7 +17,10 @@ export interface ApiMountsOptions {
   readonly report: Report<TransportEvent>;
   readonly isSecure: boolean;
   readonly identityOf: (socket: Socket) => Identity | undefined;
-  /** Gives the connection a client slot. Returns the error if none is free. */
+  /**
+   * Counts the connection towards the client limit (gives it a client slot). Returns the error if the limit
+   * is reached.
+   */
   readonly admit: (socket: Socket) => KvorumError | undefined;
 }
 

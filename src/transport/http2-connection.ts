@@ -17,7 +17,7 @@ export interface Http2ConnectionOptions {
   readonly admit: () => KvorumError | undefined;
 }
 
-/** Holds at most a few hundred requests. */
+/** The size of one piece of input, which holds at most a few hundred requests. */
 const pieceBytes = 8_192;
 const sliceMs = 4;
 /** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
@@ -29,7 +29,7 @@ export class Http2Connection implements BufferHolder {
   readonly stream: Duplex;
   readonly identity: Identity | undefined;
   readonly remote: Origin;
-  /** Gives the connection a client slot. Returns the error if none is free. */
+  /** Counts the connection towards the client limit. Returns the error if the limit is reached. */
   readonly admit: () => KvorumError | undefined;
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
@@ -83,8 +83,9 @@ export class Http2Connection implements BufferHolder {
   }
 
   /**
-   * After some protocol errors, and after too many resets, `node:http2` sends GOAWAY and stops reading, but
-   * neither closes the connection nor emits an event. Otherwise it pauses only while a write is pending.
+   * Drops a connection that stays paused without a pending write. After some protocol errors, and after too
+   * many resets, `node:http2` sends GOAWAY and stops reading, but neither closes the connection nor emits an
+   * event. In all other cases it pauses only while a write is pending.
    */
   private dropIfAbandoned(): void {
     const { activity, stream } = this;

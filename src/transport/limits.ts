@@ -43,11 +43,17 @@ export interface TransportLimits {
   readonly handshakesMax: number;
   /** The largest plain HTTP request body. A larger one is rejected with 413. */
   readonly httpBodyBytesMax: number;
-  /** The request line and headers. A range request names three keys of 4,096 percent-encoded bytes. */
+  /**
+   * The size limit of the request line and headers. It must fit a range request, which names three keys of
+   * 4,096 percent-encoded bytes.
+   */
   readonly httpHeadBytesMax: number;
   /** How long an HTTP connection may be idle between requests. Longer than the 60 s of common proxies. */
   readonly httpIdleTimeoutMs: number;
-  /** An API connection that has been idle for this long gives up its slot when the node has no free one. */
+  /**
+   * An API connection that has been idle for this long may be closed for a new client when the node is at its
+   * client limit.
+   */
   readonly apiEvictableAfterMs: number;
   /** The body of a request to a mounted API must complete, or grow by 64 KiB, within this time. */
   readonly apiBodyTimeoutMs: number;

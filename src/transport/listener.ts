@@ -143,7 +143,10 @@ export class Listener {
     return bound;
   }
 
-  /** Gives an identified connection a slot. Returns the error if none is free. */
+  /**
+   * Counts an identified connection towards the limit for its kind (gives it a slot, see admission.ts).
+   * Returns the error if no slot is free.
+   */
   admit(socket: Socket, kind: SlotKind): KvorumError | undefined {
     let reason = this.admission.admit(this.tcpSocketOf(socket), kind);
     const idle = reason === 'full' ? this.apis.evictIdle() : undefined;

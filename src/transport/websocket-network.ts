@@ -216,7 +216,8 @@ export class WebSocketNetwork implements Network {
     for (const dialer of isSame ? [] : this.dialers.values()) {
       setTimeout(() => dialer.replace(), (delayMs += replacePauseMs)).unref();
     }
-    // By then every reachable peer has been redialed, so only links that could not be replaced are affected.
+    // This timer fires after every reachable peer has been redialed, so only links that could not be replaced
+    // are dropped.
     setTimeout(() => this.dropUntrusted(security), delayMs + this.limits.dialTimeoutMs).unref();
   }
 

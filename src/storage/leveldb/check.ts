@@ -12,15 +12,19 @@ import { readRecords } from './log-records.js';
 import { readManifest, type Manifest } from './manifest.js';
 import { checkBlocks, type TableCheckOptions } from './tables.js';
 
-/** Tables checked concurrently, to overlap reads with checking. LevelDB itself opens more files than this. */
+/**
+ * How many tables are checked concurrently, to overlap reads with checking. LevelDB itself opens more files
+ * than this.
+ */
 const tablesAtOnce = 4;
 /** A batch header holds the sequence number of the first operation and the operation count. */
 const batchHeaderBytes = 12;
 
 /**
- * How many bytes of history tables have their data blocks verified before a store opens. History is most of a
- * store, so this limit bounds the startup time. The scrub (scrub.ts) verifies the remaining tables later.
- * Until then, each version is protected by its own checksum (kv/records/version-record.ts).
+ * How many bytes of the history database's tables have their data blocks verified before a store opens.
+ * History is most of a store, so this limit bounds the startup time. The scrub (scrub.ts) verifies the
+ * remaining tables later. Until then, each stored version of a key is protected by its own checksum
+ * (kv/records/version-record.ts).
  */
 export const historyCheckBytesMax = 64 * 1024 * 1024;
 

@@ -1,8 +1,9 @@
 // Manages the marker file `GATED`, which proves that a store was only ever written by releases that use the
-// snapshot gate (snapshot-gate.ts). Each time LevelDB opens a database, it creates a manifest with a higher
-// number. The marker holds the name of the manifest created when such a release last opened the store. An
-// older release does not update the marker, so after a downgrade the marker no longer names the current
-// manifest. A lost or torn marker only causes one unnecessary rebuild of the store.
+// snapshot gate (the workaround for a LevelDB bug in snapshot-gate.ts). Each time LevelDB opens a database,
+// it creates a manifest with a higher number. The marker holds the name of the manifest created when such a
+// release last opened the store. An older release does not update the marker, so after a downgrade the marker
+// no longer names the current manifest. A lost or torn marker only causes one unnecessary rebuild of the
+// store.
 
 import { constants, existsSync } from 'node:fs';
 import { open, readFile } from 'node:fs/promises';

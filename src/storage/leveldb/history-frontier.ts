@@ -1,7 +1,7 @@
-// Tracks the frontier of a history database: the highest key that the database has ever held. A key above the
-// frontier has no older version in LevelDB, so it may be written while LevelDB snapshots are open
-// (snapshot-gate.ts). Keys at or below the frontier are rewritten after a crash, and after a partly received
-// Raft snapshot was truncated.
+// Tracks the frontier of a store's history database (the LevelDB that holds the versions of keys): the
+// highest key that the database has ever held. A key above the frontier has no older version in LevelDB, so
+// it may be written while LevelDB snapshots are open (snapshot-gate.ts). Keys at or below the frontier are
+// rewritten after a crash, and after a partly received Raft snapshot was truncated.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';

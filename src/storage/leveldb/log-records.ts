@@ -45,9 +45,9 @@ function hasChecksum(block: Buffer, at: number, length: number): boolean {
 }
 
 /**
- * Detects bit rot, which matters because LevelDB drops the rest of the block after a bad fragment. A fragment
- * followed by another record had been synced, and one that is valid except for one bit of its length was
- * written completely.
+ * Whether a bad fragment is bit rot rather than a torn write, which matters because LevelDB drops the rest of
+ * the block after a bad fragment. There are two signs. A fragment that is followed by another record had been
+ * synced. A fragment that is valid except for one bit of its length was written completely.
  */
 function isBitRot(block: Buffer, at: number, length: number): boolean {
   const next = at + headerBytes + length;

@@ -27,13 +27,13 @@ interface Garbage {
  */
 const garbageRecordsMax = 200_000;
 /**
- * Fewer deleted records are compacted only if they hold at least this many bytes and also meet
- * `garbageShareMin`.
+ * With fewer than `garbageRecordsMax` deleted records, a compaction starts only if they hold at least this
+ * many bytes and also meet `garbageShareMin`.
  */
 const garbageBytesMin = 8 * mebibyte;
 /**
- * The minimum share of their key range that the deleted bytes must make up. It bounds the live data that is
- * rewritten per freed byte.
+ * The minimum share of the deleted records' key range, by size, that the deleted bytes must make up. This
+ * minimum bounds the live data that is rewritten per freed byte.
  */
 const garbageShareMin = 0.2;
 

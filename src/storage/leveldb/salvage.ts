@@ -50,8 +50,8 @@ export class SalvagedRecords {
       if (digits === undefined) continue;
       const isLog = extension === 'log';
       const number = Number(digits);
-      // An obsolete file may hold a record whose deletion has been compacted away. A table that is newer than
-      // all listed ones is not obsolete: the end of the manifest may be lost.
+      // Skip obsolete files: one may hold a record whose deletion has been compacted away. A table that is
+      // newer than all listed ones is not obsolete, because the end of the manifest may be lost.
       const isInUse = isLog
         ? !isListed || number >= manifest.firstLog
         : unread.delete(number) || number > newest;

@@ -6,9 +6,10 @@
 // - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
 //   file.
 //
-// History has its own database in a subdirectory. Its records arrive in key order and never change, so on
-// their own LevelDB never has to merge them. They are durable before the rest of their batch is written, and
-// are deleted only after the batch that stops referring to them is durable.
+// History (the versions of all keys, under the prefix `V/`) has its own database in a subdirectory. History
+// records arrive in key order and never change, so in a database of their own LevelDB never has to merge
+// them. They are durable before the rest of their batch is written, and are deleted only after the batch that
+// stops referring to them is durable.
 //
 // No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts).
 
@@ -36,7 +37,8 @@ const databaseOptions = {
   keyEncoding: 'buffer',
   valueEncoding: 'buffer',
   compression: false,
-  // The block cache matters only beyond the first thousand tables, which are memory-mapped and read in place.
+  // LevelDB memory-maps the first thousand tables and reads them in place, so the block cache matters only
+  // for further tables.
   cacheSize: 8 * 1024 * 1024,
 } as const;
 
@@ -82,11 +84,14 @@ interface Opened extends PerDatabase<Database> {
 /** The longest time spent building a batch before yielding to the event loop. */
 const sliceMs = 2;
 /**
- * The pause after each slice. Most batches are not awaited, and all members build theirs at about the same
- * time.
+ * The pause after each slice of building a batch. The pause costs little, because usually nothing waits for
+ * the batch, and it is needed because all members build their batches at about the same time.
  */
 const pauseMs = 6;
-/** After this long, pauses are skipped, because the apply loop may soon have to wait for the batch. */
+/**
+ * Once a batch has been in progress for this long, pauses are skipped, because the apply loop may soon have
+ * to wait for the batch.
+ */
 const urgentAfterMs = 1_000;
 /** Operations between clock checks. */
 const clockCheckInterval = 64;

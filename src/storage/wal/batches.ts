@@ -36,8 +36,8 @@ export class SegmentBatches {
   /** Offset of the window in the file. */
   private windowStart = 0;
   /**
-   * The sequence number and chain of the previous batch. `undefined` at the start of the oldest segment,
-   * whose start frame supplies them.
+   * The sequence number and checksum chain (format.ts) of the previous batch. `undefined` at the start of the
+   * oldest segment, whose start frame supplies them.
    */
   private previous: { readonly sequence: number; readonly chain: number } | undefined;
   /** The offset of the batch that `next` reads. */

@@ -44,7 +44,10 @@ export class BatchEncoder {
   private sequence = 0;
   private chain = 0;
 
-  /** Starts batch number `sequence` after a batch that ended with `chain`, in the segment with `seed`. */
+  /**
+   * Starts batch number `sequence`. `chain` is the checksum chain after the previous batch, and `seed` is the
+   * segment's CRC seed.
+   */
   begin(seed: number, sequence: number, chain: number): void {
     if (this.buffer.length > bufferBytesKept) this.buffer = Buffer.alloc(64 * 1024);
     this.used = 0;

@@ -1,11 +1,11 @@
 // The in-memory index of the WAL: its bounds, its terms, and a sparse map from entries to segment offsets. It
 // holds no payloads. Recovery must report an invalid file and a running node must never write one, so both
-// validate each change with a method that describes what would be wrong.
+// validate each change with a `check…` method, which describes what would be wrong.
 //
 // A mark is the offset of one entry's frame. Between two marks, the live entries lie in one segment in
-// ascending order, and the first entry after a truncation or segment start always has a mark. A walk from one
-// mark up to the next mark's index therefore never meets a truncated entry, since those have that index or a
-// higher one.
+// ascending order, and the first entry after a truncation or segment start always has a mark. A read that
+// walks from one mark up to the next mark's index therefore never meets a truncated entry, since truncated
+// entries have the next mark's index or a higher one.
 
 import type { LogIndex, Term, TermRun } from '../../raft/types.js';
 

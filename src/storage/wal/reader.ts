@@ -1,7 +1,7 @@
-// Reads entries from WAL segments, starting at the index's marks. Synchronous reads at startup and later
-// asynchronous reads share one walk. The log may be truncated during an asynchronous read, so the walk
-// consults the index for each entry and can be cut short. It never returns a truncated entry or one with a
-// bad checksum.
+// Reads entries from WAL segments by walking their frames, starting at a mark: an entry whose offset the
+// index records (entry-index.ts). Synchronous reads at startup and later asynchronous reads share the code
+// for this walk. The log may be truncated during an asynchronous read, so the walk consults the index for
+// each entry and can be cut short. It never returns a truncated entry or one with a bad checksum.
 
 import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';

@@ -61,7 +61,7 @@ export interface ScannedLog {
   readonly hardState: HardState;
   /** The configuration entries, except entry 1. */
   readonly configurations: readonly LogEntry[];
-  /** Number and chain of the last batch. */
+  /** The sequence number and checksum chain of the last batch. */
   readonly sequence: number;
   readonly chain: number;
   /** The last batch held nothing but its commit frame. */

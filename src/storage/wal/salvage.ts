@@ -133,7 +133,10 @@ class LogScan implements SalvagedLog {
     this.commitIndex = commit.commitIndex;
   }
 
-  /** If the term changed within skipped bytes, those may have replaced the uncommitted entries before them. */
+  /**
+   * If the term changed within skipped bytes, entries in those bytes may have replaced the uncommitted
+   * entries read so far, so those are dropped.
+   */
   private continueAt(term: number): void {
     if (this.isAfterGap && this.entries.at(-1)?.term !== term) this.truncateAfter(this.commitIndex);
     this.isAfterGap = false;

@@ -1,5 +1,6 @@
-// Tracks the sealed WAL segments, oldest first, and deletes or recycles those below the log's base. Each
-// removal is synced before the next starts, so a crash never leaves a gap.
+// Tracks the sealed (full and closed) WAL segments, oldest first, and deletes or recycles those below the
+// log's base, the index through which the log was compacted. Each removal is synced before the next starts,
+// so a crash never leaves a gap.
 
 import type { Disk, Done } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';

@@ -3,8 +3,8 @@
 // never an interrupted creation.
 //
 // Two segments are kept ready, so the log can continue and a node can start on a full disk
-// (tikv/raft-engine#344). A spare (spares.ts) is recycled where possible, by the same steps. The log never
-// waits while a ready segment exists.
+// (tikv/raft-engine#344). Where possible, a spare (an old segment file, see spares.ts) is recycled by the
+// same steps instead of creating a file. The log never waits while a ready segment exists.
 
 import { defined } from '../../base/assert.js';
 import type {
@@ -206,7 +206,10 @@ export class SegmentPool {
     if (!this.creating) this.options.timers.defer(() => this.closeReady());
   }
 
-  /** A spare that can become a ready segment at once is always kept, since a full disk may allow no other. */
+  /**
+   * How many spares to keep. A spare that can become a ready segment at once is always kept, since on a full
+   * disk no new file can be created.
+   */
   private get sparesWanted(): number {
     return Math.max(this.isSpaceLow ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
   }
@@ -269,8 +272,8 @@ export class SegmentPool {
         next(error);
       });
     };
-    // Recovery detects a torn write by non-zero bytes after the last batch, so a new nonce alone is not
-    // enough.
+    // A recycled file must be zeroed: recovery detects a torn write by non-zero bytes after the last batch,
+    // so a new nonce in the header is not enough.
     const reuse: Step = (next) => {
       created = disk.openSync(temporary, { create: false });
       overwriteWithZeros(created, next);

@@ -1,5 +1,6 @@
-// Holds old WAL segment files until they are recycled. They still contain their old batches, under names that
-// are not part of the log. They are never trusted: any that a crash leaves are removed at the next start.
+// Holds spares: old WAL segment files that wait to be recycled. Spares still contain their old batches, under
+// names that are not part of the log. They are never trusted: any that a crash leaves are removed at the next
+// start.
 
 import type { Clock, Disk, Done, Millis } from '../../base/env.js';
 
@@ -52,7 +53,10 @@ export class Spares {
     return this.kept.length + this.surplus.length;
   }
 
-  /** The rename must be durable. Otherwise a crash could restore the segment's name for a zeroed file. */
+  /**
+   * The segment's rename to `path` must already be durable. Otherwise a crash could restore the segment's
+   * name for a zeroed file.
+   */
   add(path: string): void {
     this.kept.push(path);
     this.usedAtMs = this.options.clock.nowMs();

@@ -61,8 +61,8 @@ export interface OpenedWal {
 const noBase: LogBase = { index: 0, term: 0 };
 
 /**
- * After this long without an append, an empty batch is written, so the previous one cannot be mistaken for a
- * torn write.
+ * After this long without an append, an empty batch is written, so that corruption in the previous batch
+ * cannot be mistaken for a torn write.
  */
 const idleMs = 100;
 
@@ -211,8 +211,9 @@ export class Wal {
   }
 
   /**
-   * Sets the commit index for the next batch, capped at the log's end. It must not exceed the log's end after
-   * the `append` that follows in the same tick. A lower value than before is ignored.
+   * Sets the commit index that the next batch records, capped at the log's end. `commitIndex` must not exceed
+   * the end that the log has after the `append` that follows in the same tick. A lower value than before is
+   * ignored.
    */
   noteCommitIndex(commitIndex: LogIndex): void {
     this.knownCommitIndex = Math.max(this.knownCommitIndex, commitIndex);
@@ -258,7 +259,10 @@ export class Wal {
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
   }
 
-  /** Called periodically. The log keeps no spares while disk space is low, and one while it is idle. */
+  /**
+   * Called periodically. The log keeps no spare segments while disk space is low, and one spare while the log
+   * is idle.
+   */
   setSpaceLow(isLow: boolean): void {
     if (!this.closing) this.writer.pool.setSpaceLow(isLow);
   }

@@ -65,7 +65,7 @@ export class WalWriter {
   private active: Segment | undefined;
   /** The offset of the next batch in the active segment. */
   private offset: number;
-  /** Number and chain of the last batch. */
+  /** The sequence number and checksum chain of the last batch. */
   private sequence: number;
   private chain: number;
   /** The hard state as of the last batch. */
