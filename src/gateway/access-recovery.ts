@@ -1,6 +1,7 @@
-// Recovery from a lock-out: the node creates a short-lived token for a root user and writes it into its data
-// directory. Members trust each other's principals, so the proof of authority is control over a member's
-// process and files. No request from outside can start a recovery.
+// Implements `--recover-access`, for an operator who is locked out by access control. The node creates a
+// short-lived token for a root user and writes it into its data directory. Members accept the caller
+// identities that other members claim, so control over one member's process and files is the proof of
+// authority. No request from outside can start a recovery.
 
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -43,7 +44,8 @@ async function recoverWithRetries(backend: Backend, parts: NodeParts, signal: Ab
       const table = (await backend.readiness()) === undefined ? parts.node.stateMachine?.access : undefined;
       if (table !== undefined) return await recover(backend, parts, table, path);
     } catch (error) {
-      // A token that was created after all is never shown, and expires.
+      // Retry even after an unknown outcome. If that attempt did create a token, nobody receives it, and it
+      // expires.
       if (!KvorumError.is(error) || !(error.retryable || error.outcome === 'unknown')) throw error;
     }
     await new Promise<void>((resolve) => parts.env.timers.set(retryMs, resolve));
@@ -72,7 +74,7 @@ function rootUserOf({ users }: AccessView): string | undefined {
   return roots.map(({ name }) => name).sort()[0];
 }
 
-/** The name must be new, or an existing user's credentials would gain the role. */
+/** Adds a root user. The name must be new, or an existing user's credentials would gain the root role. */
 async function addFallbackUser(backend: Backend): Promise<string> {
   return backend.withClient(anonymous, async ({ access }) => {
     const { users, version } = await access.table();

@@ -1,4 +1,4 @@
-// The one place where protocol adapters are mounted on a node's port.
+// The one place where the protocol adapters (HTTP API, web console, etcd API) are mounted on a node's port.
 
 import type { NodeParts } from '../server/server.js';
 import type { Backend } from './backend.js';

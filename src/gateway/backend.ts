@@ -1,5 +1,6 @@
-// The interface between a node and the protocol adapters that it serves. An adapter translates its protocol
-// into commands, queries and watches. It deals with no leader, session, retry or wire encoding.
+// The interface between a node and the protocol adapters that it serves (the HTTP and etcd APIs). An adapter
+// translates its protocol into commands, queries and watches. It does not deal with leaders, sessions,
+// retries or the wire encoding.
 
 import type { Clock, Entropy, Timers } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
@@ -187,7 +188,8 @@ export interface Backend {
 
   /**
    * Counts a request in progress as a connection of its user, until the returned function is called. Throws
-   * `OVERLOADED` if the user is at a limit now. Without this call, its commands and queries wait for the limit.
+   * `OVERLOADED` if the user is at a connection or rate limit now. Without this call, the commands and
+   * queries of a user at a rate limit are delayed instead.
    */
   admit(principal: Principal, isWrite: boolean): () => void;
 

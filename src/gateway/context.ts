@@ -1,5 +1,6 @@
 // The dependencies that all parts of the gateway share: the node, its clock and timers, and the identity of a
-// principal (an authenticated caller).
+// principal (an authenticated caller). The gateway is the layer through which a node serves the HTTP and etcd
+// APIs.
 
 import { KvorumError } from '../base/errors.js';
 import { canonicalPrincipal } from '../server/api/caller.js';
@@ -18,14 +19,20 @@ export interface GatewayContext {
   readonly activity?: Activity | undefined;
 }
 
-/** Callers with the same key share an engine and a local caller. Calls with different tokens never do. */
+/**
+ * Callers with the same key share a client engine for writes (`engine-pool.ts`) and a local caller for reads
+ * (`local-callers.ts`). Calls with different tokens never do.
+ */
 export function keyOf({ name, tokenId, address }: Principal): string {
   return tokenId === undefined && address === undefined
     ? name
     : `${name}\n${tokenId ?? ''}\n${address ?? ''}`;
 }
 
-/** Adds the client's address only while access control is on, because each address then needs its own session. */
+/**
+ * Adds the client's address to a principal, but only while access control is on. The address has a cost: each
+ * one needs its own client session.
+ */
 export function withAddress(
   backend: Pick<Backend, 'isAccessEnabled'>,
   principal: Principal,

@@ -1,4 +1,5 @@
-// Tokens, logins and authorization for protocol adapters, as promises over the node's access control.
+// Token checks, logins and authorization for the HTTP and etcd APIs, as promises over the node's access
+// control.
 
 import { toBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';

@@ -1,5 +1,7 @@
-// Keeps one engine for each principal and address that has written recently. An engine holds a session, and the
-// session table is bounded, so the pool bounds both the number of engines and the rate at which they are made.
+// The HTTP and etcd APIs send their writes through in-process clients (engines). This pool keeps one engine
+// for each principal (authenticated caller) and address that has written recently. An engine holds a session,
+// and the cluster's session table is bounded, so the pool bounds both the number of engines and the rate at
+// which they are made.
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
@@ -10,15 +12,16 @@ import type { Principal } from './backend.js';
 import { keyOf, stoppedError, withoutAddress, type GatewayContext } from './context.js';
 import { GatewayEngine } from './engine.js';
 
-/** Seven nodes with this many engines use about a third of the cluster's sessions. */
+/** The most engines on one node. Seven nodes at this limit use about a third of the cluster's sessions. */
 export const enginesMax = 512;
 
 /** From this many engines on, further addresses share their principal's engine, and their writes carry no address. */
 export const addressEnginesMax = enginesMax / 2;
 
 /**
- * An unused engine is closed after one to two such periods, and none is evicted at a lower age. A closed session
- * keeps its place in the table until it is this old, so replacing engines faster would fill the table.
+ * An unused engine is closed after one to two such periods, and no engine is evicted before it is this old. A
+ * closed session stays in the session table until it is this old, so replacing engines faster would fill the
+ * table.
  */
 export const engineIdleMs: number = kvLimits.sessionLifeMs;
 

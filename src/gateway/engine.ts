@@ -1,5 +1,6 @@
-// The client engine of one principal. It is connected to its own node in process, and the node relays its
-// writes to the leader. Sessions, retries and outcomes are therefore exactly those of a native client.
+// The in-process client (engine) through which the HTTP and etcd APIs write on behalf of one authenticated
+// caller (principal). It is connected to its own node, which relays its writes to the leader. Sessions,
+// retries and outcomes are therefore exactly those of a native client.
 
 import { KvorumError } from '../base/errors.js';
 import type { Connection } from '../client/engine/connection.js';
@@ -12,7 +13,7 @@ import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { Principal } from './backend.js';
 import { withoutAddress, type GatewayContext } from './context.js';
 
-/** Bytes of keys and values in one principal's pending requests. */
+/** The limit on the bytes of keys and values in one principal's pending requests. */
 export const engineBytesMax = 64 * 1_048_576;
 
 class InProcessNetwork implements ClientNetwork {
@@ -108,7 +109,8 @@ export class GatewayEngine extends ClientEngine {
   }
 
   /**
-   * Many callers share this engine. If each invalid first write cost a session, one of them could use up the
+   * Treats the session as open after more kinds of rejected first write than a native client does. Many
+   * callers share this engine, and if each invalid first write cost a session, one caller could use up the
    * connection's quota of new sessions. Assuming wrongly that a session is open is safe: the next write is
    * rejected without effect, and retried in a new session.
    */

@@ -1,5 +1,6 @@
-// Implements `Backend` on one node. Writes go through the caller's client engine, which retries them exactly
-// once. Reads and watches go directly to the node.
+// Implements `Backend`, on which the HTTP and etcd APIs run, for one node. Writes go through an in-process
+// client (engine) for each caller, which retries them so that each is applied exactly once. Reads and watches
+// go directly to the node.
 
 import { KvorumError } from '../base/errors.js';
 import { submitAbortable } from '../client/abort-signals.js';
@@ -80,7 +81,10 @@ export class Gateway implements Backend {
     return (await this.query(probe, call)).revision;
   }
 
-  /** A follower otherwise learns of a commit only with the next entry or heartbeat. */
+  /**
+   * Waits with a linearizable read, which fetches the commit index. A follower would otherwise learn of the
+   * commit only with the next entry or heartbeat.
+   */
   async waitForRevision(revision: Revision, call: Call): Promise<void> {
     if ((this.context.node.stateMachine?.revision ?? -1) >= revision) return;
     await this.query({ ...probe, minRevision: revision }, call);
@@ -181,7 +185,10 @@ export class Gateway implements Backend {
   }
 }
 
-/** An engine is closed under a call only when the node stops, which for the caller is unavailability. */
+/**
+ * Converts CLOSED to UNAVAILABLE. An engine is closed during a call only when the node stops, and the caller
+ * should then try another node.
+ */
 function withoutClosed(error: KvorumError): KvorumError {
   if (error.code !== 'CLOSED') return error;
   const { outcome } = error;

@@ -1,5 +1,6 @@
-// Represents each principal and address to the node as one local caller, for its queries and watches. The node
-// schedules heavy reads and streams fairly between callers, so one principal cannot starve another.
+// Represents each authenticated user (principal) and address of the HTTP and etcd APIs to the node as one
+// in-process caller, for queries and watches. The node schedules heavy reads and streams fairly between
+// callers, so one principal cannot starve another.
 
 import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';

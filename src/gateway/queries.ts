@@ -1,5 +1,5 @@
-// Runs queries on the node, in process. A query that the node cannot serve at the moment, for example during an
-// election, is retried until its deadline.
+// Runs the reads (queries) of the HTTP and etcd APIs on the node, in process. A query that the node cannot
+// serve at the moment, for example during an election, is retried until its deadline.
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';

@@ -1,4 +1,5 @@
-// Starts a node together with its gateway and the protocol adapters on its port.
+// Starts a node together with the HTTP and etcd APIs (protocol adapters) on its port, and the gateway that
+// connects them to the node.
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { startNode, type RunningServer, type ServerOptions } from '../server/server.js';
@@ -35,7 +36,8 @@ export function startWithAdapters(given: ServerOptions, dev?: DevExtension): Pro
     if (given.recoverAccess === true) adapters.push(startAccessRecovery(gateway, parts));
     return {
       stop: async () => {
-        // The node's last responses reach the engines first, and the adapters then pass them on.
+        // Stop in steps, so that the node's last responses reach the gateway's in-process clients first, and
+        // the adapters can then send them on.
         await nextTick();
         gateway.close();
         await nextTick();

@@ -1,5 +1,6 @@
-// Checks an adapter's requests against the limits of the wire protocol. The node and the engine assume that
-// these hold, so an adapter's mistake must fail here, as one call, instead of stopping the node.
+// Checks the requests of a protocol adapter (the HTTP or etcd API) against the limits of the wire protocol.
+// The node and the client engine assume that these limits hold, so an adapter's mistake must fail here, as
+// one call, instead of stopping the node.
 
 import { KvorumError } from '../base/errors.js';
 import { defaultCallTimeoutMs } from '../client/engine/limits.js';

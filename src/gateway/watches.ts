@@ -1,5 +1,5 @@
-// Runs watches on the node, in process. The node produces events in the middle of its own work, so they are
-// queued and passed to their readers afterwards, all in one deferred step.
+// Runs the watches of the HTTP and etcd APIs on the node, in process. The node produces events in the middle
+// of its own work, so the events are queued and passed to their readers afterwards, all in one deferred step.
 
 import { KvorumError } from '../base/errors.js';
 import { errorOf } from '../client/engine/retry-policy.js';

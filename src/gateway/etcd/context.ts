@@ -78,7 +78,8 @@ export class EtcdContext {
 
   /**
    * The options for the next backend call on behalf of `call`. Throws if the call is cancelled or overdue. A
-   * backend call is not aborted once it has started, so a cancelled call keeps its slot until its work ends.
+   * backend call is not aborted once it has started, so a cancelled call counts against the limits on
+   * concurrent calls until its work ends.
    */
   step(call: EtcdCall, timeoutMsMax = stepTimeoutMs): Call {
     if (call.isCancelled) throw etcdErrors.cancelled;

@@ -1,5 +1,6 @@
-// Routes calls to their handlers. A handler runs only once the cluster can serve the etcd API: the format
-// level is high enough, the store has a revision, and there is a leader if the client requires one.
+// Routes the calls of the etcd API to their handlers. A handler runs only once the cluster can serve that
+// API: its format level (the version of its data format) is high enough, the store has a revision, and there
+// is a leader if the client requires one.
 
 import { etcdLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
@@ -106,7 +107,8 @@ export class Dispatcher implements EtcdServer {
     if (authenticate !== undefined) call.principal = await authenticate(name, call);
     // A client that is logging in has no user yet, and so no limits and no right to write.
     if (name === 'Auth.Authenticate') return;
-    // A busy user must not lose its leases.
+    // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
+    // leases.
     if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);
     if (!isPrepared && context.cluster().revision === 0) await this.beginRevisions(call);
   }
@@ -130,7 +132,10 @@ export class Dispatcher implements EtcdServer {
     throw new EtcdError(grpcCodes.FAILED_PRECONDITION, message);
   }
 
-  /** etcd's clients read revision 0 as "the latest", so no response may report it. */
+  /**
+   * Moves an empty store past revision 0. etcd's clients read revision 0 as "the latest", so no response may
+   * report it.
+   */
   private async beginRevisions(call: EtcdCall): Promise<void> {
     const { context } = this.options;
     const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;

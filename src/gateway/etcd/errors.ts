@@ -104,7 +104,8 @@ export function toEtcdError(error: unknown): EtcdError {
   if (!KvorumError.is(error)) {
     return new EtcdError(grpcCodes.INTERNAL, `kvorum: internal error: ${String(error)}`);
   }
-  // Every other error tells an etcd client that nothing was written.
+  // A write that may have been applied is reported as a timeout, because every other error tells an etcd
+  // client that nothing was written.
   if (error.outcome !== 'none') return etcdErrors.timedOut;
   const known = byCode[error.code];
   if (known !== undefined) return known;

@@ -1,4 +1,5 @@
-// The requests of a streaming call, between the transport that receives them and the handler that reads them.
+// Queues the requests of a streaming etcd call, between the transport that receives them and the handler that
+// reads them.
 
 /** Told to stop reading from the client while requests wait, which bounds the queue. */
 export interface RequestSource {

@@ -78,7 +78,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
 async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
   const match = router.match(request.method, request.path);
   const { isLogin, operationId, method } = match.endpoint.route;
-  // A login takes no client slot, because anyone can send one.
+  // A login does not count against the node's limit on client connections, because anyone can send one.
   if (isLogin === true) return run(backend, parses, request, match, anonymous);
   const principal = await authenticate(backend, request, operationId);
   request.admit();
@@ -142,7 +142,10 @@ function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequ
   }
 }
 
-/** A body may hold what the caller meant as a condition, so it is not ignored. */
+/**
+ * Rejects a body on a route that takes none. Ignoring it would be unsafe, because the caller may have meant
+ * it as a condition.
+ */
 async function rejectBody({ method, path }: Route, request: ApiRequest): Promise<void> {
   try {
     await request.body(0);

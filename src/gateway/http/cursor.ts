@@ -1,5 +1,5 @@
-// The cursor of a paged range: the revision of the first page and the last key returned. It grants nothing, since
-// each page is selected and authorized by its own request, so it needs no signature.
+// The cursor of a paged `GET /v1/range`: the revision of the first page and the last key returned. It grants
+// nothing, since each page is selected and authorized by its own request, so it needs no signature.
 
 import type { ByteString } from '../../base/bytes.js';
 import { formatKey } from '../../client/call-errors.js';

@@ -1,6 +1,6 @@
 // Encodes a watch as server-sent events. An event's `id` is a revision up to which the caller has received
-// every change, so no `id` is sent in the middle of a revision or of a resync. A caller that resumes from an
-// `id`, on any node, misses nothing.
+// every change. No `id` is therefore sent in the middle of a revision, or of a resync (a snapshot of all
+// watched keys). A caller that resumes from an `id`, on any node, misses nothing.
 
 import { assertNever, defined } from '../../base/assert.js';
 import type { Clock } from '../../base/env.js';
@@ -11,7 +11,7 @@ import { problemOf } from './problem.js';
 import { eventToJson, recordToJson } from './reply.js';
 import { stalledError } from './watch-queue.js';
 
-/** Shorter than the idle timeouts of common proxies. */
+/** The interval of progress events. It is shorter than the idle timeouts of common proxies. */
 const progressIntervalMs = 15_000;
 /** How long an `EventSource` waits before it reconnects. */
 const retryMs = 500;

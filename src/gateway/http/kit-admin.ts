@@ -1,4 +1,6 @@
-// The work of the routes under `/v1/kit`, on the caller's client. Each function returns a response body.
+// Implements the HTTP routes under `/v1/kit`, which inspect and repair the event logs, task queues and
+// services of `kvorum/kit`. Each function uses a client with the caller's rights, and returns a response
+// body.
 
 import { KvorumError } from '../../base/errors.js';
 import type { KvorumClient } from '../../client/client.js';

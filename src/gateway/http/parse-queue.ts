@@ -10,8 +10,9 @@ import type { BackendEnv } from '../backend.js';
 export const largeBodyBytes = 32 * 1_024;
 
 /**
- * Ends the write of a large body when its caller disconnects. The shared buffer budget stops counting the body
- * then, and an engine does not count a write that still waits for the lease of its `ttlMs`.
+ * Returns a signal that aborts the write of a large body when its caller disconnects. Otherwise that memory
+ * would be unbounded: the node's buffer budget stops counting the body at the disconnect, and the client
+ * engine's limit does not count a write that still waits for the lease of its `ttlMs`.
  */
 export function signalOfBody(request: ApiRequest, body: Uint8Array): AbortSignal | undefined {
   return body.length < largeBodyBytes ? undefined : request.signal;

@@ -1,6 +1,6 @@
-// Deletes expired idempotency records. Only the leader does this, so that the nodes do not repeat each
-// other's work. The records are not attached to leases, because the number of leases is limited and a restore
-// revokes them.
+// Deletes the expired records of the HTTP API's `Idempotency-Key` header (see idempotency.ts). Only the
+// leader does this, so that the nodes do not repeat each other's work. The records are not attached to
+// leases, because the number of leases is limited and a restore revokes them.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { Report, TimerHandle } from '../../base/env.js';
@@ -18,7 +18,10 @@ const clockSkewMs = 300_000;
 const batchSize = 1_000;
 const hourDirectory = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
 
-/** No certificate or token yields this name. It needs only to read and delete the records. */
+/**
+ * The sweeper's identity. No certificate or token yields this name. It needs only to read and delete the
+ * records.
+ */
 const call: Call = { principal: { name: 'kvorum://system/requests' } };
 
 export class RequestSweeper {

@@ -1,4 +1,4 @@
-// Finds the route of a request.
+// Finds the route of a request to the HTTP API.
 
 import { formatKey } from '../../client/call-errors.js';
 import { unsupportedHeaders } from './headers.js';

@@ -20,7 +20,7 @@ export function authenticate(
   call: EtcdCall,
 ): Principal | Promise<Principal> {
   const isOpen = call.token === undefined && context.backend.isAccessEnabled() === false;
-  // A client that logs in again still sends the token that has expired.
+  // Ignore the token of a login, because a client that logs in again still sends its expired token.
   return isOpen || name === 'Auth.Authenticate' ? call.principal : identify(context, name, call);
 }
 
@@ -52,7 +52,10 @@ async function principalOf({ backend }: EtcdContext, call: EtcdCall): Promise<Pr
   }
 }
 
-/** Call before a write whose response reads these spans. They are read afterwards, too late to refuse it. */
+/**
+ * Checks that the caller may read these spans. Call it before a write whose response includes their keys:
+ * they are read only after the write, when it is too late to reject it.
+ */
 export async function checkMayRead(
   context: EtcdContext,
   call: EtcdCall,

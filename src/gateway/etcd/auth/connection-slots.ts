@@ -1,5 +1,5 @@
-// Counts one etcd connection against the limit `connections`. Each call carries its own credentials, so the
-// connection counts once for every user that has called on it, until it closes.
+// Counts one etcd connection against the per-user limit `connections`. Each call carries its own credentials,
+// so the connection counts once for every user that has called on it, until it closes.
 
 import type { Backend, Principal } from '../../backend.js';
 

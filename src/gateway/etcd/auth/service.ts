@@ -30,7 +30,8 @@ export function authService(context: EtcdContext): Handlers {
       return { header: context.header(), enabled: isEnabled, authRevision: version };
     },
     'Auth.Authenticate': async ({ name, password }, call) => {
-      // A client that has credentials continues without a token on this error, so it must not be out of date.
+      // On "authentication is not enabled", a client with credentials continues without a token. So catch up
+      // with the leader before returning that error.
       if (backend.isAccessEnabled() !== true) await backend.readIndex(context.step(call));
       if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
       const { token } = await backend.login(name, password, call.address).catch((error: unknown) => {

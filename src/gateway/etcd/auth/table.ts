@@ -66,7 +66,8 @@ export async function changeTable(
     const step = { ...context.step(call), principal };
     const { code, revision } = await context.backend.execute({ kind: 'write', operation }, step);
     if (code === 'CONFLICT') continue;
-    // The client's next call to this node must meet the new rules. The change stands even if this fails.
+    // Wait until this node has applied the change, so that the client's next call here sees the new rules.
+    // The change stands even if the wait fails.
     await context.backend.readIndex(step).catch(() => undefined);
     return { header: context.header(revision) };
   }

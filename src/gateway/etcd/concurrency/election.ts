@@ -1,4 +1,5 @@
-// etcd's Election service. The leader is the holder of a wait queue, and its key's value is what it proclaims.
+// etcd's Election service. The candidates form a wait queue (see `queue.ts`). The one with the oldest key is
+// the leader, and that key's value is what it proclaims.
 
 import { KvorumError } from '../../../base/errors.js';
 import {

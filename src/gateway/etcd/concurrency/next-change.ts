@@ -1,4 +1,5 @@
-// Waits for the next change to some keys, for the calls that wait for a lock or follow a leader.
+// Waits for the next change to some keys, for the calls of etcd's Lock and Election services that wait for a
+// lock or observe a leader.
 
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { subMax } from '../../../wire/limits.js';

@@ -54,10 +54,11 @@ export async function acquire(
   if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
   const key = `${span.start}${leaseId.toString(16)}`;
   if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
-  // Both writes outlive the call's deadline, or a key could stay in the queue without a waiter.
+  // The put and the delete below ignore the call's deadline, or a key could stay in the queue without a
+  // waiter.
   const detached = { ...context.step(call), timeoutMs: stepTimeoutMs };
-  // An existing key is written again. It keeps its place, and an earlier attempt that is cancelled on another
-  // node then no longer deletes it.
+  // Write the key even if it exists. It keeps its position in the queue, but gets a new `modRevision`. If an
+  // earlier attempt on another node is then cancelled, its conditional delete fails and leaves the key alone.
   const put = { kind: 'put', key, value, leaseId } as const;
   const { revision } = await context.backend.execute({ kind: 'write', operation: put }, detached);
   try {

@@ -100,7 +100,7 @@ export function parseTimeout(header: string | undefined): Millis {
   );
 }
 
-/** Clients limit the size of trailers. */
+/** The most bytes of a status message that are sent, because clients limit the size of trailers. */
 const statusMessageBytesMax = 1_024;
 
 /** Percent-encodes a text for `grpc-message`. */

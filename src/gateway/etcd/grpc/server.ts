@@ -52,7 +52,7 @@ interface Client {
   readonly principal: Principal;
   readonly exchanges: Set<GrpcExchange>;
   readonly slots: ConnectionSlots;
-  /** Set if the connection got no client slot. */
+  /** Set if the node's limit on client connections rejected this connection. */
   rejection: EtcdError | undefined;
 }
 
@@ -114,7 +114,7 @@ export class GrpcServer {
       if (session.destroyed) return;
       session.setLocalWindowSize(this.limits.connectionWindowBytes);
       const error = connection.admit();
-      // Without a slot, the connection lives just long enough to report why.
+      // A rejected connection stays open until `prefaceTimer` fires, which is long enough to report why.
       if (error === undefined) clearTimeout(prefaceTimer);
       else client.rejection = etcdErrors.tooManyRequests;
     });

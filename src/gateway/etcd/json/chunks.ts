@@ -6,7 +6,10 @@ import type { ResponseStream } from '../service.js';
 const unsentBytesMax = 262_144;
 
 export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIterable<Uint8Array> {
-  /** Patroni ignores `canceled`, and would keep a stale cache if the response stayed open. */
+  /**
+   * End the response when its last watch is cancelled. Patroni ignores `canceled`, and would keep a stale
+   * cache if the response stayed open.
+   */
   readonly endsWhenIdle = true;
   private readonly format: (response: Response) => unknown;
   private chunks: Buffer[] = [];

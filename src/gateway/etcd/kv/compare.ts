@@ -42,7 +42,8 @@ export function compareOf(compare: Message<'Compare'>): KeyCompare | undefined {
   const translated = { kind, of, relation, number: compare[field] ?? 0 };
   if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number))
     return translated;
-  // Every key compares to a number that kvorum cannot store in the same way as a missing key does.
+  // Either the number is outside what kvorum stores (negative, or 2^53 and above), or the range can hold no
+  // key. Every key then gives the same result as a missing key, so the compare is a constant.
   return numberHolds(translated, undefined) ? undefined : never;
 }
 

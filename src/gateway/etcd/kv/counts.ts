@@ -1,5 +1,6 @@
-// Remembers recent counts of key ranges. Every page of a range reports the count of all that remains, so
-// counting anew for each page would make paging quadratic (etcd#16510). A count at a revision never changes.
+// Remembers recent counts of key ranges for etcd's Range call. Every page of a range reports the count of all
+// that remains, so counting anew for each page would make paging quadratic (etcd#16510). A count at a
+// revision never changes.
 
 import type { KeySpan } from '../../../kv/commands.js';
 import type { Segment, View } from './view.js';
@@ -10,7 +11,10 @@ interface Counted extends Segment {
   readonly count: number;
 }
 
-/** About as many listings can be in progress at once and stay linear. */
+/**
+ * The most counts that are remembered. About this many paged listings can be in progress at once without
+ * recounting.
+ */
 const rememberedMax = 256;
 
 export class Counts {
@@ -27,7 +31,8 @@ export class Counts {
   /** Records that `rest`, the part of `span` after a page, has `count` keys. The next page then counts nothing. */
   rememberRest(view: View, span: KeySpan, rest: KeySpan, count: number): void {
     const [segment] = view.segmentsOf(span);
-    // Otherwise the view includes writes of a transaction, and is not the state at any revision.
+    // If the span has several segments, the view includes writes of a transaction. It is then not the state
+    // at any revision, so its count cannot be reused.
     const isWhole = segment?.start === span.start && segment.end === span.end;
     if (!isWhole) return;
     const at = this.remembered.findLastIndex((known) => isSame(view, known, segment));

@@ -1,4 +1,5 @@
-// Evaluates etcd's Range request on a view: filters, sorting, the limit and the count.
+// Evaluates etcd's Range request on a consistent view of the keys (see `view.ts`): filters, sorting, the
+// limit and the count.
 
 import { asBuffer } from '../../../base/bytes.js';
 import type { KeyRecord, KeySpan } from '../../../kv/commands.js';
@@ -26,7 +27,10 @@ export interface RangeResult {
 /** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
 export const keptBytesMax = 4 * 1_048_576;
 const partRecordsMax = 1_000;
-/** Sorting many more new records at once would block the event loop. Sorted ones are only merged with them. */
+/**
+ * The most records that are collected between two sorts. Sorting many more at once would block the event
+ * loop. The records that are already sorted cost little, because they are only merged with the new ones.
+ */
 const unsortedRecordsMax = 10_000;
 
 export function checkRange({ key, sort_order, sort_target }: RangeRequest): void {
@@ -200,7 +204,8 @@ export function partedResponseOf(
         keysOnly,
         limit: hasFilters(request) ? Infinity : left,
       };
-      // Not the caller's view: once bytes have been sent, a compaction fails the call instead of restarting it.
+      // Use a new view, in which a compaction fails the call. The caller's view would restart the read, which
+      // is impossible once bytes have been sent.
       for await (const page of new View(view.context, view.call, view.revision).scan(unread.span, options)) {
         const selected = page.filter((record) => passesFilters(request, record)).slice(0, left);
         yield partOf(selected);

@@ -53,7 +53,8 @@ export class KvService {
     const span = spanOf(request.key, request.range_end);
     const isGet = span !== undefined && isOneKey(span) && !request.keys_only && !request.count_only;
     if (isGet && request.revision <= 0) return this.get(span.start, request, call);
-    // Only a ReadIndex can show that a revision is in the future.
+    // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell
+    // which.
     const isLocal = request.serializable && request.revision <= context.cluster().revision;
     return readLatest(context, call, isLocal, async (latest) => {
       const view = viewFor(request, latest);
@@ -140,7 +141,8 @@ export class KvService {
       context.step(call),
     );
     if (count === 0) throw etcdErrors.compacted;
-    // A compaction has no revision to wait for, yet the client's next watch on this node must see it.
+    // The client's next watch on this node must see the compaction. A compaction creates no revision to wait
+    // for, so use a ReadIndex.
     await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.step(call)));
     return { header: context.header(revision) };
   }

@@ -1,5 +1,6 @@
-// Validates an etcd transaction and derives what goes into the log: its compares, its writes, and a `readable`
-// step for each range of a past revision. The ranges themselves are read from history afterwards.
+// Validates an etcd transaction and derives what goes into the Raft log: its compares, its writes and, for
+// each range at a past revision, a `readable` step that checks that the revision can be read. The ranges
+// themselves are read from history afterwards.
 
 import { assertNever } from '../../../base/assert.js';
 import { transactionTooLarge } from '../../../client/engine/transaction-limits.js';
@@ -27,7 +28,10 @@ export type LeafStep =
 
 export type PlannedStep = LeafStep | TxnPlan;
 
-/** As in etcd, the longest of the three lists counts, and a nested transaction has what its parent leaves. */
+/**
+ * Enforces the operation limit as etcd does: the longest of the three lists counts, and a nested transaction
+ * may use only what its parent has left of the limit.
+ */
 export function planTxn(
   context: EtcdContext,
   request: Message<'TxnRequest'>,

@@ -36,7 +36,7 @@ export async function runTxn(
   const leaves = allLeaves(plan);
   if (leaves.some(({ kind }) => kind !== 'range')) return write(context, counts, plan, leaves, call);
   const applied = context.cluster().revision;
-  // Only a ReadIndex can show that a revision is in the future.
+  // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell which.
   const isLocal = (step: LeafStep): boolean =>
     step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
   return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {

@@ -1,5 +1,6 @@
-// A consistent view of the keys on this node: the state at one revision, or the state that a step of a
-// transaction saw. Every read names its revision, so all pages and counts of a call agree.
+// A consistent view of the keys on this node, for the reads of the etcd API: the state at one revision, or
+// the state that a step of a transaction saw. Every read names its revision, so all pages and counts of a
+// call agree.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
@@ -8,7 +9,10 @@ import type { EtcdContext } from '../context.js';
 import type { EtcdCall } from '../service.js';
 import { isOneKey } from './keys.js';
 
-/** Compaction has overtaken a read of the latest revision, which can begin again. */
+/**
+ * Thrown when the revision that a read chose as the latest has been compacted meanwhile. The read can start
+ * again.
+ */
 export class Overtaken extends Error {}
 
 /** A part of a span that is read at one revision. */

@@ -17,7 +17,10 @@ import type { EtcdCall } from '../service.js';
 import { heldBytesOf, isOneKey, keyValueOf, type KeyValue } from './keys.js';
 import { awaitApplied, type View } from './view.js';
 
-/** A node that lags by more revisions could not build a write's response in time. */
+/**
+ * The most revisions by which this node may lag and still accept a write whose response needs reads. With
+ * more lag it could not build the response in time.
+ */
 const lagRevisionsMax = 5_000;
 
 export function putOperationOf(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
@@ -39,7 +42,10 @@ export function deleteOperationOf(span: KeySpan): DeleteOperation | DeleteRangeO
   return isOneKey(span) ? { kind: 'delete', key: span.start } : { kind: 'deleteRange', ...span, bulk: true };
 }
 
-/** The adapter validates everything else, so the cluster rejects an argument only for `ignore_*` of no key. */
+/**
+ * Maps INVALID_ARGUMENT to "key not found". Everything else was validated before, so the cluster returns that
+ * code only for `ignore_value` or `ignore_lease` on a missing key.
+ */
 export function rethrowPutError(error: unknown): never {
   throw KvorumError.is(error, 'INVALID_ARGUMENT') && error.outcome === 'none'
     ? etcdErrors.keyNotFound

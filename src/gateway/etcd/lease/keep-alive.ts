@@ -22,7 +22,10 @@ interface Batch {
 
 /** Requests of one stream that may await their responses. */
 const pendingMax = 2_000;
-/** While this many await their responses on the node, only one of each stream is read at a time. */
+/**
+ * While this many keep-alives await their responses on the whole node, each stream reads only one request at
+ * a time.
+ */
 const nodePendingMax = 20_000;
 
 export class KeepAlives {
@@ -74,7 +77,8 @@ export class KeepAlives {
       if (renewal === undefined) throw etcdErrors.timedOut;
       if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
       if (renewal.state === 'missing') return { header: context.header(revision), ID };
-      // Clients count from the response, so they get the time that remains. If none does, renew again.
+      // Clients count the TTL from when the response arrives, so report the time that remains. If none
+      // remains, renew again.
       if (renewal.remainingMs > 0)
         return { header: context.header(revision), ID, TTL: Math.ceil(renewal.remainingMs / 1_000) };
     }
@@ -91,7 +95,8 @@ export class KeepAlives {
       .then(() => {
         if (this.batches.get(name)?.positions === positions) this.batches.delete(name);
         const operation = { kind: 'keepLeases', leaseIds: [...positions.keys()] } as const;
-        // Callers share an engine, and one caller's backlog of writes must not let another's lease expire.
+        // Urgent, because callers share one write queue, and one caller's backlog of writes must not let
+        // another's lease expire.
         return backend.execute(
           { kind: 'write', operation, isUrgent: true },
           { principal, timeoutMs: stepTimeoutMs },

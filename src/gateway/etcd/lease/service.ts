@@ -67,7 +67,10 @@ export class LeaseService {
     return { header: context.header(revision) };
   }
 
-  /** The leader responds, because only its clock runs between log entries. TTL -1 means "no such lease". */
+  /**
+   * The query goes to the leader, because only the leader's lease clock advances between Raft log entries.
+   * TTL -1 means "no such lease".
+   */
   private async timeToLive(
     request: RequestOf<'Lease.LeaseTimeToLive'>,
     call: EtcdCall,

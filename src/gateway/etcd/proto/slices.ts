@@ -1,5 +1,5 @@
-// Encodes a large response a slice at a time, and pauses between slices. Encoding the largest responses in one
-// event-loop tick would take longer than an election timeout.
+// Encodes a large response of the etcd API a slice at a time, and pauses between slices. Encoding the largest
+// responses in one event-loop tick would take longer than an election timeout.
 
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { encodeMessage } from './binary.js';

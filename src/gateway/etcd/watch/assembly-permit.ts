@@ -1,5 +1,6 @@
-// A response holds whole revisions, so a watch must collect a large revision in memory before it can send it.
-// Only one watch of the node does so at a time; the others get no more events until it has finished.
+// An etcd watch response holds whole revisions, so a watch must collect a large revision in memory before it
+// can send it. To bound that memory, only the watch that holds the node's one permit may do so. Other watches
+// that need the permit get no more events until it is released.
 
 export interface Assembler {
   /** Called when the permit has become free. */

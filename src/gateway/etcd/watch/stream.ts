@@ -16,7 +16,10 @@ const noWatchId = -1n;
 /** A progress request that cannot be answered yet is checked again after a delay that doubles. */
 const progressRetryMsMin = 5;
 const progressRetryMsMax = 500;
-/** A progress request examines every watch. With more watches, a stream gets one request per event-loop tick. */
+/**
+ * A progress request examines every watch of its stream. A stream with more watches than this is limited to
+ * one such request per event-loop tick.
+ */
 const unpacedWatchersMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerInterval = 5;
@@ -90,7 +93,10 @@ class WatchStream implements WatcherOwner {
     });
   }
 
-  /** Under constant writes, the end of a delivery is the moment at which all watches are likely to be synced. */
+  /**
+   * Tries to answer a pending progress request. Under constant writes, the end of a delivery is when all
+   * watches are most likely to be synced.
+   */
   onDelivered(): void {
     if (this.progressWanted === undefined || this.isProgressDeferred) return;
     this.isProgressDeferred = true;

@@ -1,5 +1,6 @@
-// One watch of an etcd watch stream. It sends whole revisions in order, and no header of its responses names a
-// revision beyond what it has delivered: clients resume after any header, and would skip events.
+// One watch of an etcd watch stream. It sends whole revisions in order. No response header names a revision
+// beyond the events delivered so far, because clients resume after the revision in any header and would skip
+// events.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
@@ -31,7 +32,10 @@ export interface WatcherOwner {
   fail(error: EtcdError): void;
 }
 
-/** What a watch keeps of its create request, whose keys and filters may take megabytes that no limit counts. */
+/**
+ * The parts of its create request that a watch keeps. It does not keep the request itself, whose keys and
+ * filters may take megabytes that no memory limit counts.
+ */
 interface WatcherOptions {
   readonly startRevision: Revision;
   readonly dropsPuts: boolean;
@@ -41,9 +45,12 @@ interface WatcherOptions {
   readonly wantsFragments: boolean;
 }
 
-/** Small, so that the events of a slow stream wait in the node's watch buffers, which watchers share. */
+/**
+ * The flow-control window of one watch. It is small, so that the events of a slow stream wait in the node's
+ * watch buffers, which watchers share.
+ */
 const creditBytes = 16_384;
-/** Collecting more of one revision needs the node's permit. */
+/** A watch needs the node's `AssemblyPermit` to collect more than this many bytes of one revision. */
 const smallRevisionBytesMax = 131_072;
 const revisionBytesMax = 128 * 1_048_576;
 
@@ -159,7 +166,8 @@ export class Watcher implements WatchReader, Assembler {
       status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.RESOURCE_EXHAUSTED;
     if (!isOfThisWatch) return owner.fail(etcdErrors.stopped);
     if (owner.call.principal.tokenId === undefined) return this.reject(status.message);
-    // A client resumes an ended stream with a new token, but gives up a watch that is cancelled.
+    // If the token is no longer valid, end the whole stream. A client resumes an ended stream with a new
+    // token, but gives up a watch that is cancelled.
     void hasLostToken(owner.context, owner.call).then((isLost) => {
       if (isLost) owner.fail(etcdErrors.stopped);
       else if (!this.isClosed) this.reject(status.message);
@@ -172,7 +180,10 @@ export class Watcher implements WatchReader, Assembler {
     this.close();
   }
 
-  /** A slow stream gets no credit, so its watches fall behind and catch up from history later. */
+  /**
+   * Lets the node send more events (flow control). A slow stream gets no credit, so its watches fall behind
+   * and catch up from history later.
+   */
   returnCredit(): void {
     const { out, permit } = this.owner;
     if (this.isClosed || this.owedBytes === 0) return;

@@ -1,5 +1,6 @@
-// The routes under `/v1/kit`: inspect and repair the logs, task queues and services of `kvorum/kit`. They are
-// ordinary reads and transactions of the caller. The kit's code is loaded by the first request.
+// The routes under `/v1/kit`: inspect and repair the event logs, task queues and services of `kvorum/kit`.
+// The routes run ordinary reads and transactions with the caller's rights. The code of `kvorum/kit` is loaded
+// by the first request.
 
 import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';
@@ -203,7 +204,8 @@ async function withKit(
     if (!KvorumError.is(cause)) throw cause;
     if (cause.code === 'INVALID_VALUE') throw new HttpError(400, cause.code, cause.message);
     if (cause.code === 'CONFLICT') throw new HttpError(409, cause.code, cause.message);
-    // A change takes several calls, and the one that failed may have followed a transaction.
+    // Report the outcome as unknown: a change takes several calls, and a transaction may have been committed
+    // before the call that failed.
     if (request.method === 'POST' && problemOf(cause).retryable)
       throw new KvorumError(cause.code, cause.message, { outcome: 'unknown', cause });
     throw cause;

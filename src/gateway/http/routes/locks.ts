@@ -96,7 +96,8 @@ async function acquire(context: LockContext): Promise<Reply> {
     // This throws if the name is that of a semaphore.
     conflicting(name, mode, contenders);
     if (contenders.some((contender) => contender.key === key)) {
-      // No write follows that would reject the lease of another user.
+      // Check the lease's owner explicitly, because this path makes no write that would reject another user's
+      // lease.
       await checkLease(context);
       return awaitLock(context, key, untilMs, queue);
     }
@@ -173,7 +174,8 @@ async function awaitLock(
     // The caller is queued, so an error with the outcome `none` would be wrong. Its next request tries again.
     if (!KvorumError.is(error) || !(problemOf(error).retryable || error.code === 'COMPACTED')) throw error;
   }
-  // The token is withheld, because a guard checks only that the key exists, and a waiter's key does.
+  // The fencing token is withheld until the lock is held. A guarded write checks only that the key exists, so
+  // a waiter could otherwise pass the guard.
   return jsonReply({ key }, undefined, 202);
 }
 
