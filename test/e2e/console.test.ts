@@ -1,9 +1,11 @@
 // The console's files on an ordinary node, and `kvorum console` and `kvorum dev --tls` for a browser without a
 // client certificate. The screens are tested in test/integration/console.test.ts.
 
+import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
+import { curlOf } from '../../src/console/text/curl.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
 import {
   cleanUpAll,
@@ -94,4 +96,15 @@ test('with TLS, dev and kvorum console forward requests with a client certificat
     void watch?.cancel().catch(() => undefined);
     expect((await served.result).code).toBe(0);
   }
+});
+
+test('a curl command has only the TLS options whose variables are set', () => {
+  const command = curlOf({ path: '/v1/status' }, { origin: 'https://n1', hasToken: false, isSecure: true });
+  // The function stands in for curl, and prints its arguments.
+  const argumentsWith = (env: Record<string, string>): string =>
+    execFileSync('/bin/sh', ['-c', `curl() { printf '[%s]' "$@"; }; ${command}`], { env }).toString();
+  expect(argumentsWith({ KVORUM_CA: 'my ca' })).toBe('[-sS][--cacert][my ca][https://n1/v1/status]');
+  expect(argumentsWith({ KVORUM_CERT: 'c', KVORUM_CERT_KEY: 'k' })).toBe(
+    '[-sS][--cert][c][--key][k][https://n1/v1/status]',
+  );
 });

@@ -200,6 +200,39 @@ describeWithProgram('chromium', 'the web console', (path) => {
     expect(await stored('users/41')).toBe('mine');
   });
 
+  test('keeps text that is typed while a save is in flight', async () => {
+    let release: (() => Promise<void>) | undefined;
+    await startEditing('config/theme', 'sepia');
+    await page.route(/\/v1\/kv\?/, async (route) => {
+      if (route.request().method() === 'PUT') release = () => route.continue();
+      else await route.continue();
+    });
+    await click('Review and save');
+    await click('Save', dialog());
+    await click('Close', dialog());
+    await editor().fill('light');
+    await until(() => release !== undefined, 'the request');
+    await release?.();
+    await shows('sepia', region('Stored version'));
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    expect(await editor().inputValue()).toBe('light');
+    await click('Review and overwrite');
+    await confirm('Save');
+    expect(await stored('config/theme')).toBe('light');
+  });
+
+  test('warns that a restored key has lost its lease, and does not offer to delete the empty prefix', async () => {
+    await go('#/keys?directory=');
+    await shows('No key selected');
+    await kv.put('session', 'open', { ttlMs: 600_000 });
+    await kv.delete('session');
+    await go('#/keys?key=session&tab=History');
+    await page.getByLabel('Allow changes').check();
+    await click('Restore');
+    await shows('it will not expire', dialog());
+    await click('Cancel', dialog());
+  });
+
   test('keeps markup, control characters and binary data as text or hex, and opens 1 MiB', async () => {
     const markup = '<img src=x onerror=alert(1)><script>alert(2)<\\script>';
     await kv.put('odd/<b id=bold>&#', markup);
@@ -248,7 +281,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await promisify(execFile)('sh', ['-c', await page.getByLabel('curl command').inputValue()]);
     expect(await stored("notes/it's")).toBe("@$(true) 'quoted' %s é");
     await click('Save', dialog());
-    await shows('Conflict', dialog());
+    await shows('this key already exists', dialog());
     await click('Close', dialog());
     await page.getByLabel('New key').fill('notes/other');
     await click('Review and save');
@@ -436,7 +469,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
   });
 
   test('kvorum console lends its credentials to one tab, which edits roles, creates a token and explains', async () => {
-    const environment = { KVORUM_TOKEN: (await kv.access.createToken('admin')).token };
+    const lent = await kv.access.createToken('admin');
+    const environment = { KVORUM_TOKEN: lent.token };
     const command = startCommand(['console', '--endpoints', dev.endpoints.join(',')], { environment });
     await untilPrints(command, /works once/);
     await open(`${/^console (\S+)/.exec(command.stdout())?.[1]}`);
@@ -464,6 +498,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await shows('EUR', region('Value'));
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
     await screenshot('phone');
+    await kv.access.revokeToken(lent.id);
+    await shows('The token of kvorum console was rejected', dialog());
   });
 
   test('made no outside request, and had no script error', () => {

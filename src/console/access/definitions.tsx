@@ -114,7 +114,10 @@ function DocumentEditor({
       call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },
       verb: 'Save',
       done: 'The users and roles were saved.',
-      onDone: () => (draft.value = undefined),
+      onDone: () => {
+        // Text that was typed while the request was in flight stays.
+        if (draft.value?.text === text) draft.value = undefined;
+      },
     });
   };
   return (

@@ -68,10 +68,16 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
     used === token.peek() &&
     rejection.peek() === undefined
   ) {
-    rejection.value = used === '' ? 'This cluster has access control.' : `Your session has ended: ${detail}.`;
+    rejection.value = describeRejection(used, detail);
     isSignInOpen.value = true;
   }
   throw new ApiError(detail, status, isWrite && (outcome === undefined ? status >= 500 : outcome !== 'none'));
+}
+
+function describeRejection(usedToken: string, detail: string): string {
+  if (usedToken !== '') return `Your session has ended: ${detail}.`;
+  if (config.peek().lendsToken) return `The token of kvorum console was rejected: ${detail}.`;
+  return 'This cluster has access control.';
 }
 
 export async function fetchJson<T>(call: ApiCall, options?: SendOptions): Promise<T> {
@@ -88,5 +94,5 @@ export function getJson<T>(path: string, query: Query = {}, signal?: AbortSignal
 export function curlCommand(call: ApiCall): string {
   const origin = config.value.nodeOrigin ?? apiBase.value;
   const hasToken = token.value !== '' || config.value.lendsToken === true;
-  return curlOf(call, { origin, hasToken, hasCertificate: origin.startsWith('https:') });
+  return curlOf(call, { origin, hasToken, isSecure: origin.startsWith('https:') });
 }

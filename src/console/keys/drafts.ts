@@ -29,6 +29,13 @@ export function setDraft(id: Bytes, draft: Draft | undefined): void {
   drafts.value = next;
 }
 
+/** The dialog can be closed while a save is in flight. Text that was typed after that must stay. */
+export function dropSavedDraft(id: Bytes, saved: Draft): boolean {
+  const isUnchanged = drafts.value.get(id) === saved;
+  if (isUnchanged) setDraft(id, undefined);
+  return isUnchanged;
+}
+
 export function startEdit(base: Entry): void {
   const text = editableText(base.value);
   const format = text === undefined ? 'Hex' : 'Text';

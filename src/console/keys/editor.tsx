@@ -10,7 +10,7 @@ import { formatCount } from '../text/format.js';
 import { propose } from '../ui/action.js';
 import { Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
-import { newKeyId, setDraft, valueOf, type Draft } from './drafts.js';
+import { dropSavedDraft, newKeyId, setDraft, valueOf, type Draft } from './drafts.js';
 
 interface EditorProps {
   readonly id: Bytes;
@@ -88,6 +88,15 @@ function Conflict({ draft, current }: { readonly draft: Draft; readonly current:
   );
 }
 
+/** A write keeps only the current lease, so a lock or a registration that is written back would never expire. */
+export function LeaseWarning(props: {
+  readonly old: Entry | null;
+  readonly current: Entry | null;
+}): VNode | null {
+  if (!props.old?.leaseId || props.current?.leaseId) return null;
+  return <Notice tone="warn">This key had a lease. It is written without one, so it will not expire.</Notice>;
+}
+
 /** Returns the reason if the text cannot be converted. */
 function convert(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
   const value = valueOf(draft);
@@ -115,15 +124,16 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
         <p>
           Writes <code>{showKey(key)}</code> if {condition}.
         </p>
+        <LeaseWarning old={draft.base} current={base} />
         <DiffView before={base?.value} after={value} />
       </>
     ),
     call: putCall(key, value, base),
     verb: 'Save',
     done: 'The key was saved.',
+    conflict: id === newKeyId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
     onDone: () => {
-      setDraft(id, undefined);
-      if (id === newKeyId) setParameters({ key, new: undefined });
+      if (dropSavedDraft(id, draft) && id === newKeyId) setParameters({ key, new: undefined });
     },
   });
   return undefined;

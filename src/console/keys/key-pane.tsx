@@ -12,7 +12,7 @@ import { CurlButton, propose } from '../ui/action.js';
 import { Badge, Empty, Facts, Result, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { drafts, startEdit, startNewKey } from './drafts.js';
-import { Editor } from './editor.js';
+import { Editor, LeaseWarning } from './editor.js';
 
 const versionsPerPage = 20;
 
@@ -163,6 +163,7 @@ function proposeRestore(old: Entry, current: Entry | null): void {
           Writes the value of revision {formatCount(old.modRevision)} to <code>{showKey(old.key)}</code> as a
           new version, unless the key changes first.
         </p>
+        <LeaseWarning old={old} current={current} />
         <DiffView before={current?.value} after={old.value} />
       </>
     ),

@@ -44,8 +44,9 @@ function Browser({ readable }: { readonly readable: readonly Span[] }): VNode {
   const draft = isNew && drafts.value.get(newKeyId);
   let pane = <Empty title="No key selected">Choose a key in the tree, or press / to search.</Empty>;
   if (draft) pane = <Editor id={newKeyId} draft={draft} current={null} />;
-  else if (key !== undefined) pane = <KeyPane key={key} name={key} />;
-  else if (directory !== undefined) pane = <DirectoryPane prefix={directory} />;
+  else if (key) pane = <KeyPane key={key} name={key} />;
+  // An empty prefix would delete every key, with nothing to type as confirmation.
+  else if (directory) pane = <DirectoryPane prefix={directory} />;
   return (
     <>
       <Heading title="Keys" about="Browse, watch and edit keys.">

@@ -35,8 +35,16 @@ const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 export interface CurlTarget {
   readonly origin: string;
   readonly hasToken: boolean;
-  readonly hasCertificate: boolean;
+  readonly isSecure: boolean;
 }
+
+/**
+ * A cluster with TLS need not have a private CA or client certificates, and curl rejects an empty file name. Each
+ * option therefore vanishes if its variable is not set. zsh does not split an expansion, so each holds one word.
+ */
+const tlsOptions = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', key: 'KVORUM_CERT_KEY' }).map(
+  ([option, variable]) => `\${${variable}:+--${option}} \${${variable}:+"$${variable}"}`,
+);
 
 /** Credentials appear only as the environment variables of the command line. */
 export function curlOf({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
@@ -47,9 +55,7 @@ export function curlOf({ method, path, query, headers = {}, body }: ApiCall, tar
     ...(body === undefined ? [] : [`printf %s ${input} |`]),
     'curl -sS',
     ...(method === undefined ? [] : [`-X ${method}`]),
-    ...(target.hasCertificate
-      ? ['--cacert "$KVORUM_CA" --cert "$KVORUM_CERT" --key "$KVORUM_CERT_KEY"']
-      : []),
+    ...(target.isSecure ? tlsOptions : []),
     ...(target.hasToken ? ['-H "Authorization: Bearer $KVORUM_TOKEN"'] : []),
     ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
     ...(body === undefined ? [] : ['--data-binary @-']),

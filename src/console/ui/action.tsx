@@ -4,7 +4,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { asApiError, curlCommand, fetchJson, type ApiError } from '../data/api.js';
+import { ApiError, asApiError, curlCommand, fetchJson } from '../data/api.js';
 import { reloadAll } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
 import { visibleLines } from '../text/bytes.js';
@@ -19,6 +19,8 @@ export interface Action {
   readonly verb: string;
   /** Shown after success. */
   readonly done: string;
+  /** Replaces the usual explanation of a failed condition. */
+  readonly conflict?: string | undefined;
   readonly isDangerous?: boolean;
   /** The user must type this text to confirm. */
   readonly mustType?: string;
@@ -26,10 +28,13 @@ export interface Action {
 }
 
 const proposed = signal<Action | undefined>(undefined);
+/** Gives each action a dialog of its own, also when it replaces one that is open. */
+let proposals = 0;
 const toast = signal('');
 let toastTimer: number | undefined;
 
 export function propose(action: Action): void {
+  proposals++;
   proposed.value = action;
 }
 
@@ -42,7 +47,7 @@ export function showToast(text: string): void {
 export function Actions(): VNode {
   return (
     <>
-      {proposed.value && <Confirmation action={proposed.value} />}
+      {proposed.value && <Confirmation key={proposals} action={proposed.value} />}
       <div class="toast" role="status">
         {toast.value}
       </div>
@@ -69,22 +74,28 @@ export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
   );
 }
 
+const usualConflict = 'another write came first, so nothing was changed. Close this to compare the versions.';
+const conflictOfRetry =
+  'the data has changed, possibly by your earlier attempt. Close this to see what is stored.';
+
 function Confirmation({ action }: { readonly action: Action }): VNode {
   const [typed, setTyped] = useState('');
   const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
+  const [wasUncertain, setWasUncertain] = useState(false);
   const close = (): void => void (proposed.value === action && (proposed.value = undefined));
   const confirm = async (): Promise<void> => {
     setState('sending');
     try {
       const response = await fetchJson<Record<string, unknown>>(action.call);
-      if (response['succeeded'] === false) return setState('conflict');
+      if (response['succeeded'] === false) throw new ApiError('another write came first', 412);
       close();
       showToast(action.done);
       action.onDone?.(response);
     } catch (cause) {
       const error = asApiError(cause);
+      if (error.isUncertain) setWasUncertain(true);
       setState(error.status === 412 ? 'conflict' : error);
-      if (proposed.value !== action) showToast(`${action.title}: ${error.message}`);
+      if (proposed.value !== action) showToast(`${action.title}: ${describeFailure(error)}`);
     } finally {
       reloadAll();
     }
@@ -104,10 +115,10 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
         )}
         {state === 'conflict' && (
           <Notice tone="bad">
-            Conflict: another write came first, so nothing was changed. Close this to compare the versions.
+            Conflict: {wasUncertain ? conflictOfRetry : (action.conflict ?? usualConflict)}
           </Notice>
         )}
-        {typeof state === 'object' && <Failure error={state} />}
+        {typeof state === 'object' && <Notice tone="bad">{describeFailure(state)}</Notice>}
         <footer>
           <CurlButton call={action.call} />
           <button type="button" onClick={close}>
@@ -125,11 +136,7 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
   );
 }
 
-function Failure({ error }: { readonly error: ApiError }): VNode {
+function describeFailure(error: ApiError): string {
   const outcome = error.isUncertain ? 'The change may or may not have been applied' : 'Nothing was changed';
-  return (
-    <Notice tone="bad">
-      {outcome}: {visibleLines(error.message)}.
-    </Notice>
-  );
+  return `${outcome}: ${visibleLines(error.message)}.`;
 }
