@@ -1,5 +1,6 @@
-// The shrinker's plan transformations. Each returns a valid plan: references to a removed part are removed
-// with it, and indexes are adjusted. No fault kind is named here, and nothing here runs a plan.
+// The transformations with which the shrinker makes a failing plan (the input of a simulated run) smaller.
+// Each returns a valid plan: references to a removed part are removed with it, and indexes are adjusted. No
+// fault kind is named here, and nothing here runs a plan.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
 import { endOf, ruleOf } from './fault-rules.js';

@@ -1,5 +1,5 @@
-// Chooses a run's timeouts and batch sizes. With production defaults a run is mostly idle between elections,
-// so most runs use shorter timeouts to exercise elections more often.
+// Chooses the timeouts and batch sizes of a simulated run. With production defaults a run is mostly idle
+// between elections, so most runs use shorter timeouts to exercise elections more often.
 
 import type { Prng } from '../../base/prng.js';
 import { defaultRaftConfig } from '../../raft/config.js';

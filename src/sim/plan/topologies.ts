@@ -1,5 +1,5 @@
-// Builds network partitions as lists of directed routes to cut. A plan may cut any list; these topologies are
-// the ones that have broken real systems. No side effects.
+// Builds the simulator's network partitions as lists of directed routes to cut. A run may cut any list of
+// routes; the topologies here are those that have broken real systems. No side effects.
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';

@@ -1,5 +1,5 @@
-// Generates the clients and their operations. There are few keys, so that operations conflict. The first
-// requests come before the bootstrap, so they must wait or fail with an accurate error.
+// Generates the clients of a simulated run and their operations. There are few keys, so that operations
+// conflict. The first requests come before the bootstrap, so they must wait or fail with an accurate error.
 
 import { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault } from './faults.js';
@@ -20,7 +20,8 @@ export function planClients(random: Prng): ClientPlan[] {
 }
 
 /**
- * The window for requests clustered after a fault: within the time that a leader survives without a quorum.
+ * Requests that are clustered after a fault start within this time. A leader typically survives this long
+ * without a quorum.
  */
 const closeMs = 300;
 
@@ -61,8 +62,8 @@ export function planOperations(
 }
 
 /**
- * In half of the runs, turns some puts into transactions. Uses its own generator so that later draws are
- * unaffected.
+ * In half of the runs, turns some puts into transactions that also write a second key, the twin. Uses its own
+ * generator so that later draws are unaffected.
  */
 function withTwins(operations: readonly PlannedOperation[]): PlannedOperation[] {
   const random = new Prng(operations.length);
@@ -160,7 +161,8 @@ function generateTransaction(
     return { op: random.chance(0.6) ? write : read, key: keys[(first + i) % keys.length] ?? keys[0] };
   });
   const ordinary = { condition: 'any', valueBytes: 16 } as const;
-  // Counters are always incremented on the server, because a compare would hide a duplicated retry.
+  // Counters are always incremented on the server. If the client read first and then wrote with a compare,
+  // the compare would hide a retry that is applied twice.
   const readsFirst = read === 'list' && random.chance(readsFirstShare);
   return { atMs, client, kind: 'transaction', key: keys[first] ?? keys[0], ...ordinary, steps, readsFirst };
 }

@@ -1,5 +1,6 @@
-// Checks availability in a slow but working environment: the leader stays and writes continue. It applies
-// only to plans with `Plan.steady`; other runs require no availability before the healed phase.
+// Checks availability in a simulated environment that is slow but working: the leader stays and writes
+// continue. It applies only to runs that set `Plan.steady`; other runs require no availability until their
+// faults are healed.
 
 import type { Violations } from '../checkers/violations.js';
 import type { History } from '../history/history.js';

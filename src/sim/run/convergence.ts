@@ -1,7 +1,7 @@
-// Checks liveness in the healed phase, when a majority of the nodes (the core) works again and the other
-// nodes stay faulty. The core must soon have a leader, every client must be able to read and write, and all
-// core members must reach the same log, applied index and state. After that there must be no needless
-// election.
+// Checks liveness in the healed phase at the end of a simulated run, when a majority of the nodes (the core)
+// works again and the other nodes stay faulty. The core must soon have a leader, every client must be able to
+// read and write, and all core members must reach the same log, applied index and state. After that there
+// must be no needless election.
 
 import type { Violations } from '../checkers/violations.js';
 import type { Machine } from '../world/machine/machine.js';

@@ -1,7 +1,7 @@
-// Defines the coverage points of a run, with their descriptions and minimum frequencies. Passing seeds prove
-// little if the simulator stops reaching rare situations. Points are counted in coverage-counter.ts or where
-// the situation is caused, and counting one that is not listed here does not compile. This file holds no run
-// state.
+// Defines the coverage points of the simulator: rare situations that runs should reach, each with a
+// description and a minimum frequency. Passing seeds prove little if the simulator stops reaching these
+// situations. Points are counted in coverage-counter.ts or where the situation is caused, and counting a
+// point that is not listed here does not compile. This file holds no run state.
 
 import type { Outcome } from '../../base/errors.js';
 import { faultRules } from '../plan/fault-rules.js';

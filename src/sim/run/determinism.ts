@@ -1,7 +1,7 @@
-// Checks that a plan is deterministic by running it again. Otherwise failures could not be reproduced, and
-// the usual causes (state that outlives a run, or reading the real clock) are bugs themselves. The run hash
-// shows whether two runs differ, checkpoints show roughly where, and two more runs find the first differing
-// event.
+// Checks that a simulation plan (the input of a run) is deterministic by running it again. Without
+// determinism, failures could not be reproduced, and the usual causes (state that outlives a run, or reading
+// the real clock) are bugs themselves. The run hash shows whether two runs differ, checkpoints show roughly
+// where, and two more runs find the first differing event.
 
 import type { Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';

@@ -1,5 +1,6 @@
-// Injects a plan's faults at their scheduled times. At the end of the safety phase it heals the core (the
-// majority that must converge), and gives the other nodes their permanent faults.
+// Injects the faults of a simulation plan at their scheduled times. When the safety phase (the part of the
+// run with faults) ends, it heals the core (the majority that must converge), and gives the other nodes their
+// permanent faults.
 
 import { assertNever } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -95,8 +96,8 @@ export class FaultDriver {
     const ordinary = plan.conditions;
     const leader = (): Machine | undefined => this.leader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
-    // The hijacker listens from the start, because a client sends its session id only until it has been
-    // assigned a session slot.
+    // The hijacker listens from the start in order to learn session ids. A client sends its session id only
+    // until the cluster has assigned it a session slot, a short number that replaces the id.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
     for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
     this.at(plan.safetyMs, () => this.heal());
@@ -160,7 +161,8 @@ export class FaultDriver {
       },
       impostor: ({ node, untilMs, says }) => {
         const { name, address } = this.machines[node] ?? this.leader() ?? {};
-        // During bootstrap, nodes have only addresses to trust.
+        // Skip this fault during bootstrap, when nodes cannot authenticate their peers yet and have to trust
+        // addresses.
         if (name === undefined || address === undefined || !this.isBootstrapped) return;
         this.world.log(`an attacker impersonates ${name} while it is unreachable: ${says}`);
         this.getAttacker().impersonate(name, address, says);

@@ -1,5 +1,6 @@
-// Runs the plan's leaseholders in client processes, observes them after each event, and checks their locks
-// and writes at the end. After healing they stop renewing, so every lease must soon expire.
+// Runs the leaseholders of a simulation plan: client tasks that repeatedly acquire a lock with a lease. This
+// file observes them after each event, and checks their locks and writes at the end. After the faults are
+// healed they stop renewing, so every lease must soon expire.
 
 import { checkLeases } from '../checkers/clients/leases.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';

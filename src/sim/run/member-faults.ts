@@ -1,6 +1,6 @@
-// Injects a plan's membership faults: joins, operator requests and permanent machine losses. They must stay
-// survivable. A machine is lost only if a majority remains whatever pending changes decide, and no member is
-// removed if the corrupted nodes would then stop being a minority.
+// Injects the membership faults of a simulation plan: joins, operator requests and permanent machine losses.
+// The cluster must be able to survive them. A machine is lost only if a majority remains however the pending
+// changes end, and no member is removed if the corrupted nodes would then stop being a minority.
 
 import { assertNever } from '../../base/assert.js';
 import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
@@ -30,7 +30,10 @@ export class MemberFaults {
   private readonly removals: string[] = [];
   /** The number of requests that the operator is still waiting for. */
   private awaited = 0;
-  /** Until then the leader may believe that a lost machine is alive, and start a change that needs it. */
+  /**
+   * Until this time the leader may believe that a lost machine is alive, and may start a change that needs
+   * that machine.
+   */
   private unnoticedUntilUs = 0;
 
   constructor(world: MemberFaultsWorld) {

@@ -1,6 +1,6 @@
-// Starts and ends a plan's network faults. Faults may overlap: a route is cut while any cut is active, and
-// messages get the worst of the active conditions. Healing ends all faults at once, and breaks half-open
-// connections.
+// Starts and ends the network faults of a simulation plan. Faults may overlap: a route is cut while any cut
+// is active, and messages get the worst of the active conditions. Healing ends all faults at once, and breaks
+// half-open connections.
 
 import { assertNever } from '../../base/assert.js';
 import { followersPlaceholder, leaderPlaceholder, type NetworkFault, type Route } from '../plan/faults.js';

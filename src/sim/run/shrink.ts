@@ -1,7 +1,8 @@
-// Shrinks a failing plan by delta debugging. It removes faults, operations, clients, machines and the end of
-// the run, and then simplifies what remains, as long as the same invariant is violated. Each candidate is
-// run; because a removal can shift the timing that a failure depends on, a passing one is also tried with
-// other seeds. It reads no clock: the caller sets any time limit.
+// Shrinks a failing plan (the input of a simulated run) by delta debugging. It removes faults, operations,
+// clients, machines and the end of the run, and then simplifies what remains, as long as the same invariant
+// is violated. Each candidate plan is run. A removal can shift the timing that a failure depends on, so a
+// candidate that passes is also tried with other seeds. The shrinker reads no clock: the caller sets any time
+// limit.
 //
 // Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input".
 

@@ -1,6 +1,6 @@
-// Runs a plan: executes its events, checks invariants after each one, and verifies the client history at the
-// end. Nodes and client engines are unmodified production code. The same plan always gives the same result
-// and the same hash.
+// The simulator's entry point. It runs a plan (machines, clients, operations and faults): executes its
+// events, checks invariants after each one, and verifies the client history at the end. Nodes and client
+// engines are unmodified production code. The same plan always gives the same result and the same hash.
 
 import { kvLimits } from '../../kv/commands.js';
 import { checkReadLevels } from '../checkers/clients/read-levels.js';

@@ -1,5 +1,5 @@
-// Runs the plan's watches in client processes, observes them after each event, and checks what they delivered
-// at the end. After healing, each watch must soon catch up.
+// Runs the watches of a simulation plan in client processes, observes them after each event, and checks what
+// they delivered at the end. After the faults are healed, each watch must soon catch up.
 
 import { roll32, streamOf } from '../world/hash-rng.js';
 import { checkWatches } from '../checkers/clients/watches.js';
@@ -14,7 +14,10 @@ import type { World } from './world.js';
 /** The first process ordinal for resumed watches. Each watch has its own. */
 const firstWatcherOrdinal = 200;
 
-/** A watch on a silent or partitioned node moves within 6 s, and the next node may be no better. */
+/**
+ * How long a watch may take to catch up. A watch on a silent or partitioned node moves to another node within
+ * 6 s, and that node may be no better.
+ */
 const graceUs = 15_000_000;
 
 export class Watches {

@@ -267,7 +267,8 @@ export class World {
   private happened(machine: Machine, event: NodeEvent): void {
     const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.hasAlteredState;
     if (event.kind === 'historiesDiffer' || isStateOther) {
-      // Rollbacks normally happen only at safe moments. The exceptions suspend this invariant.
+      // This report is a false alarm, because disk rollbacks normally happen only when no committed entry can
+      // be lost. A rollback that may lose entries suspends this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
     if (event.kind === 'repairBegins') this.checkers.repairBegins(machine.nodeId);

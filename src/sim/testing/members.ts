@@ -12,7 +12,10 @@ import { faultFreeMachine } from './plan.js';
 /** Lets virtual time pass until the condition holds. */
 export type Wait = (condition: () => boolean) => Promise<unknown>;
 
-/** Process ordinals are limited, and no reasonable test needs more machines. */
+/**
+ * The most machines that a test cluster creates in total. Process ordinals are limited, and no reasonable
+ * test needs more.
+ */
 const machinesMax = 90;
 /** A change may wait for other changes, and for a learner to catch up. */
 const changeTimeoutMs = 30_000;

@@ -1,5 +1,6 @@
-// The plan for a test cluster: identical fast machines, exact clocks and lossless ordered links. Only the
-// test injects faults. The seed determines what varies on real machines: delays, election timeouts and ids.
+// The simulation plan (machines, network and settings) for a test cluster: identical fast machines, exact
+// clocks and lossless ordered links. Only the test injects faults. The seed determines what varies on real
+// machines: delays, election timeouts and ids.
 
 import { defaultNodeConfig } from '../../server/config/node-config.js';
 import { wallStartMs } from '../world/epoch.js';

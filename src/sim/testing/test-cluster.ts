@@ -19,7 +19,7 @@ import { disposedError, OpenCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { showFields } from '../../client/printable.js';
 
-/** Bootstrap takes less than a tenth of this. */
+/** How long `testCluster` waits for the bootstrap, which takes less than a tenth of this time. */
 const bootstrapMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;

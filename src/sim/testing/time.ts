@@ -176,8 +176,8 @@ export class OpenCalls {
   make<T>(call: () => T): T {
     const result = call();
     if (!(result instanceof Promise)) return result;
-    // Return a derived promise: observing the original marks its rejection as handled, which is the test's
-    // job.
+    // Return a derived promise. Attaching a handler to the original marks its rejection as handled, and Node
+    // must still report a rejection that the test does not handle.
     const promise = result.then();
     this.promises.add(promise);
     // Drop it a tick later, so that calls that fail together with the test's last call are silenced too.

@@ -1,5 +1,5 @@
-// Rewrites a workload's requests to use the options that the etcd API adds to the state machine. Each rewritten
-// request has the result of the original, so the checkers apply unchanged.
+// Rewrites the requests of a simulated client to use the options that the etcd API adds to the state machine.
+// Each rewritten request has the same result as the original, so the checkers apply unchanged.
 
 import type { EngineRequest } from '../../client/engine/requests.js';
 import type { ClientOperation } from '../../kv/commands.js';
@@ -27,7 +27,8 @@ function equivalentOf(operation: ClientOperation): ClientOperation {
   if (operation.kind === 'delete' && operation.condition === undefined) {
     return { kind: 'deleteRange', start: operation.key, end: `${operation.key}\x00`, bulk: true };
   }
-  // If the condition holds, the key exists. No key of a workload has a lease.
+  // `keepLease` requires an existing key, and the key exists whenever this condition holds. No workload key
+  // has a lease, so the option does not change the result.
   const needsKey = operation.kind === 'put' && (operation.condition?.revision ?? 0) > 0;
   return needsKey ? { ...operation, keepLease: true } : operation;
 }

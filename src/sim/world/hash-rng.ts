@@ -1,6 +1,6 @@
 // Stateless randomness: each decision in the simulation is a hash of the seed, a stream id and a counter.
-// Removing one fault from a plan therefore does not reshuffle the others, which keeps shrinking stable. This
-// file must never hold global state.
+// Removing one fault from a run therefore does not change the random outcomes of the others, which keeps
+// shrinking stable. This file must never hold global state.
 
 /** 32 uniform bits determined by the three numbers (each taken modulo 2^32). */
 export function roll32(seed: number, stream: number, counter: number): number {

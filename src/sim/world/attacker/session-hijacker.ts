@@ -1,6 +1,7 @@
 // A simulated session hijacker. It is authenticated as another user, intercepts a client's write, and misuses
-// that session: it replays the write, sends its own, and acknowledges responses that the owner still awaits.
-// If the write names a session slot, it tries both the slot and the session id.
+// that session: it replays the write, sends its own writes, and acknowledges responses that the owner still
+// awaits. If the write names the session by slot (a short number that replaces the id), the hijacker tries
+// both the slot and the session id.
 
 import type { LinkId } from '../../../base/env.js';
 import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';

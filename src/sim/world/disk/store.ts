@@ -1,10 +1,11 @@
 // A simulated ordered store (src/kv/store.ts) with exactly the guarantees of LevelDB writing one synced batch
 // at a time. It outlives the processes that use it. Completed batches survive a crash. The batch in flight
 // may be lost, survive with or without its history deletions, or leave only a prefix of its history records.
-// Reads may or may not see it.
+// Reads may or may not see that batch.
 //
-// As in classic-level, every fetch holds a snapshot until it completes. Fetches and batches pass through the
-// real store's gates, and an assertion fails if a key is overwritten or deleted while a snapshot is open.
+// As in classic-level, every fetch holds a LevelDB snapshot until it completes. Fetches and batches pass
+// through the real store's gates (storage/leveldb/snapshot-gate.ts), which keep them apart, and an assertion
+// fails if a key is overwritten or deleted while a snapshot is open.
 
 import { assert, assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';

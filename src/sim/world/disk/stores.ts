@@ -156,7 +156,8 @@ export class VirtualStores {
   }
 
   private make(name: string): VirtualStore {
-    // The first store's random stream is named after the machine alone. Renaming it would change every seed.
+    // The first store's random stream is named after the machine alone. Renaming the stream would change the
+    // run of every seed.
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
     store.slowness = this.slownessNow;

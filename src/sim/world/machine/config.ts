@@ -1,5 +1,6 @@
-// Builds a node configuration from the production defaults and a plan's `knobs`. It is validated here,
-// because a simulated node reads no configuration file.
+// Builds the configuration of a simulated node from the production defaults and the settings that a run
+// varies (`knobs`). The configuration is validated here, because a simulated node reads no configuration
+// file.
 
 import {
   defaultNodeConfig,

@@ -1,6 +1,6 @@
-// Corrupts the disk of a stopped machine, as failing hardware or an operator mistake would. Only data synced
-// long ago is hit: corruption of the log's last batch is indistinguishable from a torn write
-// (storage/README.md), so nothing could be required after it.
+// Corrupts the disk of a stopped simulated machine, as failing hardware or an operator mistake would. Only
+// data synced long ago is hit. Corruption of the log's last batch is indistinguishable from a torn write
+// (storage/README.md), so the node could not be required to detect it.
 
 import { assertNever } from '../../../base/assert.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../../kv/records/schema.js';

@@ -113,7 +113,10 @@ export class Machine {
   private wallOffsetMs: number;
   private software: Software;
   private startEvent: ScheduledEvent | undefined;
-  /** For a mid-event crash, the number of effects still allowed before it. */
+  /**
+   * For a mid-event crash, the number of effects (writes, syncs, messages and so on) still allowed before the
+   * crash.
+   */
   private effectsLeft = 0;
   /** Whether this process was asked to shut down gracefully. */
   private isStopping = false;
@@ -598,7 +601,8 @@ export class Machine {
     this.context.event(this, event);
     if (event.kind === 'votesAgain') this.lacksAcknowledged = false;
     if (event.kind === 'damageFound' && !this.wasCorrupted) {
-      // A repair would hide this bug, but a crash alone must never cost a member its log.
+      // A crash alone must never cost a member its log. Report the violation here, because the repair that
+      // follows would hide the bug.
       const { message } = event.damage;
       this.context.violations.add(
         'falseDamage',

@@ -1,6 +1,6 @@
-// Defines the software versions of a mixed-version run. Such a run adds an artificial format level,
-// `newerLevel`, and pretends that it introduced `delete`, principals in commands, session slots and paged
-// lease deadlines. The old version is the production code limited to the level below; the versions are
+// Defines the software versions of a simulated mixed-version run. Such a run adds an artificial format level,
+// `newerLevel`, and pretends that this level introduced `delete`, principals in commands, session slots and
+// paged lease deadlines. The old version is the production code limited to the level below; the versions are
 // otherwise identical.
 
 import { commandLevels, formatLevels, thisSoftware, type Software } from '../../../kv/format-level.js';

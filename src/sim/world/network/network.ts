@@ -101,8 +101,8 @@ export class VirtualNetwork {
   }
 
   /**
-   * Closes the address to peers. Clients can still use it, because one that was partitioned during the move
-   * would otherwise never find the cluster again.
+   * Closes the address to peers. Clients can still use it, because a client that was partitioned while the
+   * node changed its address would otherwise never find the cluster again.
    */
   closeToPeers(address: string): void {
     this.formerAddresses.add(address);
