@@ -1,7 +1,8 @@
-// Validators for the fields of an unpacked frame. The sender controls the types of unpacked values, so none
-// may be used before it passes one of these. Each takes the array, the position and the field name, and
-// returns the typed value. Otherwise it throws `PROTOCOL`, naming the position, the field, and the expected
-// and actual value.
+// Validators for the fields of an unpacked frame of the wire protocol. A frame is a msgpack array, with one
+// field at each position. The sender controls the types of unpacked values, so no value may be used before it
+// passes one of these validators. Each takes the array, the position and the field name, and returns the
+// typed value. Otherwise it throws `PROTOCOL`, naming the position, the field, and the expected and actual
+// value.
 
 import { toByteString, type ByteString } from '../base/bytes.js';
 import type { NodeId } from '../base/env.js';

@@ -21,8 +21,9 @@ const packr = new Packr({
 });
 
 /**
- * The packer's buffer is released after a larger message. A message with the largest value must stay below
- * this, or the buffer would regrow to four times its size for each one.
+ * The packer's buffer is released after a message larger than this. A message that carries the largest
+ * allowed value must be smaller, or the buffer would be released and regrow to four times the message's size
+ * for each such message.
  */
 const scratchBytesMax = 1_572_864;
 

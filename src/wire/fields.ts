@@ -1,6 +1,7 @@
-// The field types of frames, each with its encoder and validating decoder. Decoding throws `PROTOCOL`, naming
-// the position, the field, and the expected and actual value. Encoding validates nothing, but truncates free
-// text. Receivers enforce the bounds given here.
+// The field types of the wire protocol's frames, each with its encoder and validating decoder. A frame is a
+// msgpack array, with one field at each position. Decoding throws `PROTOCOL`, naming the position, the field,
+// and the expected and actual value. Encoding validates nothing, but truncates free text. Receivers enforce
+// the bounds given here.
 
 import { fromByteString, toByteString, type ByteString } from '../base/bytes.js';
 import { assert } from '../base/assert.js';

@@ -1,7 +1,8 @@
-// Frame declarations. A frame's number, kind and ordered fields define its type, arity, encoder and
-// validating decoder. Numbers and positions never change their meaning within a protocol version. A hot frame
-// may add a hand-written codec (`withCustomCodec`), or a fast path that reads and writes message bytes directly
-// (`withFastPath`). Both must behave exactly like the declaration.
+// Declares the frames of the wire protocol. A frame is one request, response or notification, sent as a
+// msgpack array that starts with the frame's number. Its number, kind and ordered fields define its type,
+// arity, encoder and validating decoder. Numbers and positions never change their meaning within a protocol
+// version. A frame on a hot path may add a hand-written codec (`withCustomCodec`), or a fast path that reads
+// and writes message bytes directly (`withFastPath`). Both must behave exactly like the declaration.
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';

@@ -34,7 +34,10 @@ export const fieldLimits = {
   rangeBoundBytesMax: kvLimits.keyBytesMax + 1,
 } as const;
 
-/** The largest `sub`: a history position after all of a revision's writes. */
+/**
+ * The largest `sub`, the index of a write within its revision. As a position in history, this value means
+ * "after all of the revision's writes".
+ */
 export const subMax = 0xffff_ffff;
 
 /** Limits on message sizes and counts, which bound the input before it is unpacked. */
@@ -71,7 +74,10 @@ export const wireLimits = {
 export const entryHeaderBytes = 21;
 /** The header of each command in an entry: its length and the length of its principal tag. */
 export const commandHeaderBytes = 5;
-/** The largest principal tag without an authorization: a kind byte and a principal name. */
+/**
+ * The largest principal tag (the record of a command's sender) without an authorization: a kind byte and a
+ * principal name.
+ */
 export const principalTagBytesMax: number = 1 + kvLimits.principalBytesMax;
 
 /** The bytes that an authorization adds to a principal tag: its flags and the access revision. */

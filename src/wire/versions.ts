@@ -1,5 +1,5 @@
-// Protocol version negotiation. In every version a hello starts with the same three fields. It is the only
-// frame that may end with fields unknown to the receiver.
+// Protocol version negotiation. Each side of a connection first sends a hello frame, which starts with the
+// same three fields in every version. It is the only frame that may end with fields unknown to the receiver.
 
 import { KvorumError } from '../base/errors.js';
 import { formatLevels } from '../kv/format-level.js';

@@ -318,8 +318,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- the link
 
   linkOpened(): void {
-    // After a restore, the same backup may be restored again, and a node of that new cluster would reject
-    // this client's cluster id as unknown. So omit the id, and verify the node's hello in the client instead.
+    // A restored cluster may be replaced by another restore of the same original, whose nodes would reject
+    // this cluster id as unknown. So omit the id, and verify the node's hello in the client instead.
     const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
     this.outbox.add({ kind: 'hello', ...ownVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());

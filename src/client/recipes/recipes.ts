@@ -1,5 +1,5 @@
-// Entry points for locks, elections, barriers and queues. Validates arguments and gives each recipe the
-// client calls that it needs.
+// The client's entry points for its recipes: locks, elections, barriers and queues. Validates arguments and
+// gives each recipe the client calls that it needs.
 
 import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

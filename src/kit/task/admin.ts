@@ -135,7 +135,10 @@ export class TaskAdmin {
     );
   }
 
-  /** `ifDeferred` are extra steps for the case that the task cannot end in one move. */
+  /**
+   * Plans the transaction that ends a task. If that takes two transactions, it plans the first, and adds the
+   * steps `ifDeferred` to it.
+   */
   async #end(
     record: Located['record'],
     { state, key, ticket }: Place,
@@ -163,8 +166,9 @@ export class TaskAdmin {
   }
 
   /**
-   * Plans and commits a move, and starts over if the task has moved or its record has changed meanwhile. After
-   * an unknown outcome, `showsEffect` says whether the task's state is one that the move would have led to.
+   * Plans and commits a change of a task's state, and starts over if the task's state or record has changed
+   * meanwhile. After an unknown outcome, `showsEffect` says whether the task is in a state that the change
+   * would have led to.
    */
   async #apply(
     id: string,

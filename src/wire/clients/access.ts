@@ -1,4 +1,5 @@
-// The fields of the frames that read the access table. None of them carries a password hash or a token hash.
+// The fields of the frames that read the access table (users, roles and tokens). No field carries a password
+// hash or a token hash.
 
 import {
   accessLimits,
@@ -37,7 +38,7 @@ const grantFields = {
   write: boolean,
 };
 
-/** The grants that one explanation lists. */
+/** The most grants that one `explainAccess` response lists. */
 export const explainedGrantsMax = 100;
 
 /** A grant, and the role that holds it. */
@@ -49,7 +50,10 @@ export const roleRow = row('role', {
   verbs: arrayOf(enumOf<Role['verbs'][number]>({ backup: 0, operate: 1 }), 2),
 });
 
-/** Leaves space for the limits of later versions, which this one ignores. */
+/**
+ * The values of a user's limits. The array may be longer than this version needs, because later versions may
+ * add limits, which this version ignores.
+ */
 const limitValues = arrayOf(count, 64);
 
 /** One number per limit, where 0 means absent. */
@@ -82,5 +86,5 @@ export const tokenRow = row('token', tokenFields);
 const callerFields = { principal: ascii(kvLimits.principalBytesMax), idleMs: count };
 export type CallerSummary = ValuesOf<typeof callerFields>;
 export const callerRow = row('caller', callerFields);
-/** The callers that one response lists. */
+/** The most callers that one response lists. */
 export const listedCallersMax = 1_000;

@@ -253,7 +253,7 @@ const listAccess = frame(22, 'listAccess', {
 });
 export type ListAccessRequest = FrameOf<typeof listAccess>;
 
-/** Asks whether a user has a right. A verb ignores the range. */
+/** Asks whether a user has a right. The rights `backup` and `operate` ignore the range. */
 const explainAccess = frame(23, 'explainAccess', {
   ...read,
   /** `undefined`: the caller. */

@@ -63,7 +63,8 @@ const leadership = {
   leaderId: optional(nodeId),
   term: count,
   /**
-   * The sender's latest cluster time, used as the creation time of session ids. Only the leader's is current.
+   * The sender's latest cluster time, the replicated clock that expires sessions and leases. A client uses it
+   * as the creation time of a new session. Only the leader's value is current.
    */
   clusterTimeMs: count,
 };
@@ -114,8 +115,10 @@ const writeCode = enumOf(writeCodes);
 const optionalRecord = optional(nested(keyRecord));
 
 /**
- * Added to a write's response if the write named its session by id, the session has a slot, and the client's
- * hello shows that it supports slots.
+ * The session's slot, a short id that later writes use instead of the session id. `epochIndex` and
+ * `epochPosition` locate the command that opened the session in the log. It is added to a write's response if
+ * the write named its session by id, the session has a slot, and the client's hello shows that it supports
+ * slots.
  */
 const slotOfSession = {
   sessionSlot: nested(
@@ -130,7 +133,7 @@ const slotOfSession = {
 const renewalFields = {
   /** `denied`: the lease belongs to another principal. */
   state: enumOf({ alive: 0, missing: 1, denied: 2 }),
-  /** By the leader's running clock, at the time of the response. 0 unless the lease is alive. */
+  /** The remaining TTL by the leader's clock, at the time of the response. 0 unless the lease is alive. */
   remainingMs: count,
 };
 export type Renewal = ValuesOf<typeof renewalFields>;

@@ -60,11 +60,15 @@ const sequenceAt = 25;
 const acknowledgedAt = 33;
 const operationAt = 41;
 /**
- * The first byte of a guarded command. The guard precedes the operation and takes `guardBytes` plus its key.
+ * The first byte of a guarded command, which is applied only while a given lock key exists. The guard
+ * precedes the operation and takes `guardBytes` plus its key.
  */
 const guardedNumber = 5;
 const guardBytes = uintBytes + 2;
-/** The first byte of a command that names its session by slot. The slot replaces the id and creation time. */
+/**
+ * The first byte of a command that names its session by its slot in the session table. The slot replaces the
+ * session's id and creation time.
+ */
 const slotNumber = 7;
 const guardedSlotNumber = 8;
 const slotAt = 1;

@@ -1,6 +1,6 @@
-// Validates a log entry before a member appends it. Every entry passes through here on every member, so the
-// payload is checked in place, with no unpacking and no object per command. An entry that passes can always
-// be decoded: one that could not would crash every member that applies it, on every restart.
+// Validates a Raft log entry before a member appends it. Every entry passes through here on every member, so
+// the payload is checked in place, with no unpacking and no object per command. An entry that passes can
+// always be decoded. An undecodable entry would crash every member that applies it, on every restart.
 
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';

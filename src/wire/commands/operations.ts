@@ -79,7 +79,10 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
   changeAccess: changeAccessCodec,
 };
 
-/** Throws `INVALID_ARGUMENT` for a raise that would leave too few revisions for later writes. */
+/**
+ * Throws `INVALID_ARGUMENT` if raising the store's revision to `revision` would leave too few revisions for
+ * later writes.
+ */
 export function checkRaisedRevision(revision: number): void {
   if (revision <= kvLimits.raisedRevisionMax) return;
   throw new KvorumError(

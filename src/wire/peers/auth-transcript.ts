@@ -1,6 +1,6 @@
-// Builds the transcript that members authenticate in their handshake. It contains both hellos, both instance
-// ids from the bootstrap record, and the side that gives the proof. A proof therefore cannot be reused for
-// another direction, link, pair of nodes or claim.
+// Builds the transcript that two members authenticate in their handshake. It contains both hellos, both
+// instance ids (the ids of their data directories) from the bootstrap record, and the side that gives the
+// proof. A proof therefore cannot be reused for another direction, link, pair of nodes or claim.
 
 import { packValue } from '../codec.js';
 import type { WireValue } from '../values.js';

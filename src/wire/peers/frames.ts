@@ -16,8 +16,8 @@ const proofField = bytes(proofBytes, proofBytes);
 
 /**
  * The first frame on a peer link, sent by the dialer and then by the acceptor. The other side is not
- * authenticated yet, so a member reveals only its name and a fresh nonce. A node without a cluster has
- * nothing to hide.
+ * authenticated yet, so a member reveals only its name and a fresh nonce. A node that is not yet in a cluster
+ * has nothing to hide, and sends more.
  */
 const peerHello = hello(
   1,
@@ -95,8 +95,8 @@ const plainBootstrap = frame(4, 'formation', {
   /** The format level of the sender's store. */
   formatLevel: uint(fieldLimits.formatLevelMax, formatLevels.min),
   /**
-   * The nonces of the inbound links that claimed the receiver's name. The receiver must have sent one of them
-   * to the sender's address.
+   * The nonces of the sender's inbound links that claimed the receiver's name. The receiver accepts the frame
+   * only if it has sent one of these nonces to the sender's address.
    */
   echoes: arrayOf(proofField, 16),
 });

@@ -23,11 +23,13 @@ const snapshotOffer = extended(
     appliedIndex: count,
     appliedTerm: count,
     revision: count,
-    /** The format level of that view. A receiver that does not support it rejects the offer. */
+    /**
+     * The format level of the offered state. A receiver that does not support that level rejects the offer.
+     */
     formatLevel: uint(fieldLimits.formatLevelMax, 1),
   }),
   {
-    /** The progress of history garbage collection in that view; absent if nothing was removed. */
+    /** The progress of history garbage collection in the offered state; absent if nothing was removed. */
     removalBegun: count,
     removalDone: count,
   },
@@ -38,7 +40,10 @@ export type SnapshotOffer = FrameOf<typeof snapshotOffer>;
 const snapshotCursor = frame(31, 'snapshotCursor', { sendingId, revision: count, sub: uint(subMax) });
 export type SnapshotCursor = FrameOf<typeof snapshotCursor>;
 
-/** A chunk's contents: history records, table records, or the applied-state record that ends the snapshot. */
+/**
+ * A chunk's contents: `history` (versions of keys), `tables` (the store's other records), or `end` (the
+ * record of the applied index and state, which ends the snapshot).
+ */
 export type SnapshotPart = 'history' | 'tables' | 'end';
 
 const records: Row<StoreRecord> = row('records', {
