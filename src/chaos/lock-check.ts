@@ -1,5 +1,5 @@
-// Checks the records of the run's lock holders: no two held the lock at the same time, and no write with a
-// stale fencing token was applied. The simulator uses the same rules.
+// Checks the records of the lock holders in a chaos run: no two held the lock at the same time, and no write
+// with a stale fencing token was applied. The simulator uses the same rules.
 
 import { assertNever } from '../base/assert.js';
 import { findEarlyLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';

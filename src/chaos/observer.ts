@@ -1,6 +1,7 @@
-// Polls each node's status during a run, bypassing the proxies. It records leaders, node states and warnings,
-// and checks that no term has two leaders and no index two state hashes. Nodes that the run started also
-// report leader changes between polls. A node that does not respond is not a violation.
+// Polls each node's status during a chaos run, bypassing the fault-injecting proxies. It records leaders,
+// node states and warnings, and checks that no term has two leaders and no index has two state hashes. Nodes
+// that the run started also report leader changes between polls. A node that does not respond is not a
+// violation.
 
 import {
   connect,

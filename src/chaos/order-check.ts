@@ -1,5 +1,6 @@
-// Checks the transaction workload. At every revision stock plus orders is constant and no stock is negative,
-// and in the end every acknowledged order was applied exactly once.
+// Checks the transaction workload of a chaos run (load/shop.ts). At every revision, the items in stock plus
+// the orders must have a constant sum, and no stock may be negative. In the end, every acknowledged order
+// must have been applied exactly once.
 
 /** The initial stock of each of `goods`. It is small, so that items sell out. */
 export const initialStock = 20;

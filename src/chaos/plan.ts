@@ -275,8 +275,9 @@ export const tlsFaults: readonly FaultName[] = ['certificates'];
 
 /**
  * The faults that a run uses by default. The fatal faults are omitted because they lose acknowledged writes
- * by design. `rot` is omitted because LevelDB can abort the process on an inconsistent table, at every start
- * until the store is deleted. The node then gives no wrong responses, but it never recovers.
+ * by design. `rot` is omitted because an inconsistent table can make LevelDB abort the process, and do so
+ * again at every start until the store is deleted. The node then gives no wrong responses, but it never
+ * recovers.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
   (name) => name !== 'rot' && !fatalFaults.includes(name) && !tlsFaults.includes(name),

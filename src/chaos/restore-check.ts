@@ -39,7 +39,8 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Lo
   for (const operation of operations) {
     const { call, ret, out } = operation;
     const isOfFirst = call < loss.lostNs;
-    // The response reveals nothing, and the operation may have been applied before the backup.
+    // The response reveals nothing, and the operation may have been applied before the backup was taken, so
+    // the restored cluster's history includes it too.
     if (out.st === 'unknown' || (out.st === 'fail' && out.v === undefined)) {
       if (isOfFirst) first.push(operation);
       second.push(operation);

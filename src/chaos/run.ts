@@ -322,8 +322,10 @@ export class ChaosRun {
   }
 
   /**
-   * An external cluster may not serve HTTP, and must not get idempotency records. A request that is repeated
-   * across a restore may rightly be applied in both clusters, which one operation of a history cannot express.
+   * How the load uses the HTTP API. It does not use it on an external cluster, which may not serve HTTP and
+   * must not get idempotency records. A run with a restore uses no idempotency keys: a request that is
+   * retried across the restore may rightly be applied in both clusters, and a history cannot express that as
+   * one operation.
    */
   private httpMode(): 'plain' | 'idempotent' | undefined {
     const { control, plan } = this.options;

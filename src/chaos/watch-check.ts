@@ -1,5 +1,5 @@
-// Checks the events that watchers received: each change once and in order, including every acknowledged write
-// outside compacted ranges. No side effects.
+// Checks the events that the watchers of a chaos run received: each change once and in order, including every
+// acknowledged write outside compacted ranges. No side effects.
 
 import { assertNever } from '../base/assert.js';
 import type { HistoryOperation } from '../sim/history/file.js';

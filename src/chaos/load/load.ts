@@ -1,6 +1,6 @@
-// A load process: logical clients that write, read and delete a few hot keys through the public client
-// library or the HTTP API, and record each request and response. Every written value is unique within the run.
-// A write with an unknown outcome is recorded as unknown, with the time of its error.
+// A load process of a chaos run. It runs logical clients that write, read and delete a few hot keys through
+// the public client library or the HTTP API, and records each request and response. Every written value is
+// unique within the run. A write with an unknown outcome is recorded as unknown, with the time of its error.
 
 import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
@@ -28,7 +28,7 @@ const timeoutsMs = [400, 1_500, 4_000, 8_000];
 const longTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
-/** The average pause between two operations of the process's shop client. */
+/** The average pause between two operations of the process's transaction workload (shop.ts). */
 const shopPauseMs = 60;
 /** The pause before an HTTP caller repeats a request. */
 const httpBackOffMs = 100;

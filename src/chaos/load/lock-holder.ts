@@ -1,5 +1,6 @@
-// The lock workload: acquires the run's shared lock, or wins an election on its name, makes guarded writes,
-// and releases it. It reports holding the lock only at times when it checked that it did.
+// The lock workload of a chaos run: acquires the run's shared lock, or wins an election on the lock's name,
+// makes guarded writes, and releases the lock. It reports that it holds the lock only for times at which it
+// has checked that.
 
 import { connect, KvorumError, type KvorumClient, type Term, type TlsOptions } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';

@@ -31,15 +31,18 @@ export interface LoadSettings {
   readonly pauseMs: number;
   /** Whether the load may compact history. True only if the run owns the cluster. */
   readonly compacts: boolean;
-  /** If set, a quarter of the clients use the HTTP API. With `idempotent` they repeat puts under one key. */
+  /**
+   * If set, a quarter of the clients use the HTTP API. With `idempotent` they also retry puts, with the same
+   * `Idempotency-Key`.
+   */
   readonly http?: 'plain' | 'idempotent' | undefined;
 }
 
 export type LoadCommand =
   | { readonly kind: 'start'; readonly settings: LoadSettings }
   /**
-   * The processes stopped with SIGSTOP. They cannot notice that the parent has exited, so the load process
-   * must then resume them.
+   * The node processes that are stopped with SIGSTOP. If the parent exits, they cannot notice it, so the load
+   * process must then resume them.
    */
   | { readonly kind: 'paused'; readonly pids: readonly number[] }
   /** Start no new operation, report those in flight when they finish, and exit. `atOnce` aborts them. */

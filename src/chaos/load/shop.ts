@@ -1,5 +1,6 @@
-// The transaction workload: a shop client that places and cancels orders with multi-key transactions, and
-// reads stock and orders for the audit. An unknown outcome is always recorded as unknown.
+// The transaction workload of a chaos run: a shop client that places and cancels orders with multi-key
+// transactions, and reads stock and orders so that order-check.ts can check that they add up. An unknown
+// outcome is always recorded as unknown.
 
 import {
   KvorumError,

@@ -1,5 +1,5 @@
-// The watch workload: watches all keys of the run, and repeatedly resumes from its position with a new
-// client, like a restarted process. It reports only events that it has read.
+// The watch workload of a chaos run: watches all keys of the run, and repeatedly resumes from its position
+// with a new client, like a restarted process. It reports only events that it has read.
 
 import {
   connect,
@@ -97,7 +97,8 @@ export class Watcher {
     const { keyPrefix: prefix } = this.settings;
     if (this.readThrough >= through) return;
     const watch = client.watch({ prefix, startAfter: this.position, signal });
-    // The latest revisions may belong to other keys, and then produce no event.
+    // Poll the watch's status, because the latest revisions may belong to other keys and then produce no
+    // event.
     const timer = setInterval(() => {
       if (watch.status.revision >= through) watch.close();
     }, pollMs);

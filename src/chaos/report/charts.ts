@@ -1,6 +1,6 @@
-// The report's static charts: throughput, latency and leadership over time, with faults as background bands.
-// The shapes are SVG that stretches with the page and the labels are HTML, so both are readable at any width.
-// They need no script.
+// The static charts of the chaos report: throughput, latency and leadership over time, with faults as
+// background bands. The shapes are SVG that stretches with the page and the labels are HTML, so both are
+// readable at any width. They need no script.
 
 import { assertNever } from '../../base/assert.js';
 import { finalClient, type ChaosEvidence } from '../run.js';

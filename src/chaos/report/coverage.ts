@@ -1,5 +1,5 @@
-// Renders the report's coverage section: actual and required counts, the reasons for leader changes and
-// leaderless periods, and notes on each node.
+// Renders the coverage section of the chaos report: actual and required counts, the reasons for leader
+// changes and leaderless periods, and notes on each node.
 
 import type { LeaderChange, LeaderGap } from '../leadership.js';
 import type { Measure, Coverage, NodeCoverage } from '../coverage.js';

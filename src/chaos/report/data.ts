@@ -1,5 +1,6 @@
-// Encodes the operations of a run compactly for the report's timeline (see `timeline-format.ts`). If there
-// are too many, it samples the successful ones first and the others only if necessary, and the page says so.
+// Encodes the operations of a chaos run compactly for the report's timeline (see `timeline-format.ts`). If
+// there are too many, it samples the successful operations first and the others only if necessary, and the
+// page says so.
 
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { faultKinds } from '../plan.js';
@@ -10,7 +11,7 @@ import type { TimelineData } from './timeline-format.js';
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;
 const proofFlag = 64;
-/** Limits the page size. An operation takes about ten bytes. */
+/** The most operations in the timeline, which limits the page size. An operation takes about ten bytes. */
 const operationsMax = 250_000;
 /**
  * The share of the limit reserved for successful operations, so that they stay visible in a run where most
@@ -80,7 +81,8 @@ function oneInFor(count: number, capacity: number): number {
 }
 
 /**
- * Groups operations by client, in natural order with the final reader last. Each lane is sorted by call time.
+ * Groups operations into one lane (timeline row) per client, in natural order with the final reader last.
+ * Each lane is sorted by call time.
  */
 function lanesOf(
   operations: readonly HistoryOperation[],

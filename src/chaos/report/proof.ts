@@ -1,5 +1,5 @@
-// Renders the proof of a violation: the few operations that contradict each other, as bars in call order and
-// as a table. No side effects.
+// Renders the proof of a violation for the chaos report: the few operations that contradict each other, as
+// bars in call order and as a table. No side effects.
 
 import { assertNever } from '../../base/assert.js';
 import type { HistoryOperation } from '../../sim/history/file.js';

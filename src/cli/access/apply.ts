@@ -45,7 +45,8 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
   const { version, changes } = await withAccess(flags, async (access) => {
     const table = await access.table();
     const found = differencesOf(table, file);
-    // A file that is already applied is no conflict, so the command can be repeated.
+    // Check the version only if there are changes. A file that is already applied then causes no conflict, so
+    // the command can be repeated.
     if (found.length > 0) checkVersion(table, file, name);
     const { roles, users } = file;
     const after =

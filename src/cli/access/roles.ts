@@ -56,7 +56,7 @@ export function addRoleCommands(access: Command): void {
     );
 }
 
-/** An unset shell variable must not grant every key. */
+/** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */
 function parsePrefix(text: string): Uint8Array[] {
   if (text === '')
     throw new InvalidArgumentError('It must not be empty. To grant every key, use --all-keys.');

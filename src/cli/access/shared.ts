@@ -14,7 +14,7 @@ export function withAccess<T>(flags: ClientFlags, action: (access: Access) => Pr
   return withClient(flags, ({ access }) => action(access));
 }
 
-/** Adds a subcommand that changes users, roles or the switch. */
+/** Adds a subcommand that changes users or roles, or enables or disables access control. */
 export function changeCommand(group: Command, name: string): Command {
   const help = 'apply only if users and roles are unchanged since this version, as printed by access export';
   return addClientFlags(group.command(name)).option('--if-version <version>', help, integerParser(0));

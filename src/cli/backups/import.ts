@@ -18,7 +18,7 @@ export interface ImportOptions {
   readonly file: string;
   /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
   readonly only: 'all' | 'absent' | 'unchanged';
-  /** Do not raise the cluster's revision to the newest `modRevision` of the export. */
+  /** Do not move the cluster's revision forward to the newest `modRevision` of the export. */
   readonly keepRevision?: boolean;
   readonly json: boolean;
   readonly timeoutMs: number;
@@ -54,8 +54,8 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
       newest = Math.max(newest, modRevision);
     }
   }
-  // --if-unchanged needs no revision raise: it writes only keys whose exported revisions came from this
-  // cluster.
+  // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
+  // revisions came from this cluster are written.
   let raised: Raised = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
   const counts: Counts = { written: 0, same: 0, left: 0 };
   let through = 0;
@@ -85,7 +85,8 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
 
 interface Raised {
   /**
-   * The cluster's revision needs no further raise until an imported key has a `modRevision` above this value.
+   * The cluster's revision need not be moved forward again until an imported key has a `modRevision` above
+   * this value.
    */
   readonly reached: number;
   readonly warning?: string;

@@ -1,5 +1,6 @@
-// Raises the revision of a cluster that receives another cluster's keys, so that revisions and fencing tokens
-// do not go backwards when clients switch to it. `import` and `mirror` use this.
+// Moves forward (raises) the revision of a cluster that receives another cluster's keys, so that revisions
+// and fencing tokens do not go backwards when clients switch to that cluster. `kvorum import` and `kvorum
+// mirror` use this.
 
 import { KvorumError, type Kvorum, type WriteOptions } from '../../client/index.js';
 

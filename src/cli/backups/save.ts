@@ -88,10 +88,10 @@ export async function saveDataDirectory(
 }
 
 /**
- * The directory for the temporary copy of the store. The copy may lie next to the output file. It is named
- * after the data directory, which only one backup command can lock at a time. Backups of other data directories
- * therefore never touch it, and the next backup of the same data directory removes what a killed command left
- * behind.
+ * The directory for the temporary copy of the store. The copy may lie next to the output file. Its name is
+ * derived from the data directory, which only one backup command can lock at a time. Backups of other data
+ * directories therefore never touch the copy, and the next backup of the same data directory removes what a
+ * killed command left behind.
  */
 export function scratchOf(file: string, dataDirectory: string): string {
   if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);

@@ -66,7 +66,7 @@ export class CpuMeter {
         [...used.values()].reduce((sum, one) => sum + one, 0),
         1,
       ),
-      // A node takes less than a microsecond for some reads.
+      // Keep two decimals, because a node takes less than a microsecond for some reads.
       processorMicrosecondsOf: Object.fromEntries([...used].map(([id, one]) => [id, perOperation(one, 2)])),
     };
   }
