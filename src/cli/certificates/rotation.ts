@@ -1,8 +1,8 @@
-// Rotates a cluster's CA without downtime. All parties trust the new CA before any presents a certificate
-// from it, and none presents an old certificate by the time the old CA is removed.
+// Rotates a cluster's CA without downtime. All parties trust the new CA before any of them presents a
+// certificate from it, and none still presents an old certificate when the old CA is removed.
 //
-// There is no state file: the current step is derived from the keys and certificates. Every write leaves a
-// working directory from which the same command can resume.
+// There is no state file: the current step is derived from the keys and certificates. After every write the
+// certificate directory is usable, and the same command can resume from it.
 
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -18,9 +18,8 @@ import type { Issued } from './issue.js';
 import { leavesIn, reissue, subjectToSign, type Leaf } from './renewal.js';
 
 /**
- * 1: trust the new CA alongside the old one, which still signs, because others do not trust the new one yet.
- * 2: sign with the new CA, and reissue the old CA's certificates.
- * 3: stop trusting the old CA.
+ * 1: trust the new CA alongside the old CA. The old CA still signs, because other machines do not trust the
+ * new CA yet. 2: sign with the new CA, and reissue the old CA's certificates. 3: stop trusting the old CA.
  */
 export type RotationStep = 1 | 2 | 3;
 

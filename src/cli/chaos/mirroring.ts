@@ -153,8 +153,8 @@ function textsOf(entries: readonly Entry[]): Map<string, string> {
 }
 
 /**
- * Waits for the mirror's first write. Otherwise it could miss the first faults, or everything before a
- * restore.
+ * Waits for the mirror's first write. Without this wait, the mirror could start after the first faults, or
+ * even after a restore.
  */
 async function untilStarted(target: KvorumClient, signal: AbortSignal): Promise<void> {
   const endMs = performance.now() + startMsMax;

@@ -11,8 +11,8 @@ import { guardText } from '../terminal/guard.js';
 import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js';
 
 /**
- * The time between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. The client treats its
- * lease as lost this long before the lease expires.
+ * The time between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. It fits within the
+ * margin by which the client treats its lease as lost before the lease expires.
  */
 const gracePart = 1 / 10;
 

@@ -26,7 +26,8 @@ export function addConsoleCommand(program: Command): void {
 async function serveConsole(flags: ConsoleFlags): Promise<void> {
   const { endpoints, ca, cert, key, tokenVariable } = flags;
   const isSecure = (ca ?? cert ?? key) !== undefined || endpoints.some((one) => one.startsWith('wss://'));
-  // The native client reports wrong credentials better than a page could, and finds the other members.
+  // Connect with the native client first: it reports wrong credentials better than a web page could, and it
+  // finds the other members.
   const { nodes } = await withClient(flags, (client) => readWholeStatus(client, flags.timeout));
   const reachable = nodes.filter((node) => node.reachable).map(({ address }) => address);
   const addresses = [...new Set([...endpoints, ...reachable].map((one) => one.replace(/^wss?:\/\//, '')))];

@@ -1,5 +1,5 @@
-// The fault controls of `kvorum dev`, and its timeline of terms and leaders. They live in the parent process, so
-// they work whichever nodes are down.
+// The fault controls of `kvorum dev`, and its timeline of terms and leaders. Both live in the parent process,
+// so they work no matter which nodes are down.
 
 import { assertNever } from '../../base/assert.js';
 import type { DevCommand, DevReport } from '../../gateway/console/dev-link.js';
@@ -70,14 +70,14 @@ export class DevFaults implements FaultControls {
     this.record(nodeId, { role: 'starting' });
   }
 
-  /** A partition ends with the process. */
+  /** Records that the node's process exited, which also ends any partition of that node. */
   exited(nodeId: string): void {
     this.record(nodeId, { role: 'stopped', isPartitioned: false });
   }
 
   reported(nodeId: string, { term, leaderId }: DevReport): void {
     const before = this.latest.get(nodeId);
-    // A node that is still starting may have missed the command.
+    // Send the partition state again, because a node that was still starting may have missed it.
     if (before?.role === 'starting') this.send(nodeId, before.isPartitioned);
     const role = leaderId === undefined ? 'waiting' : leaderId === nodeId ? 'leader' : 'follower';
     this.record(nodeId, { role, term: Math.max(term, before?.term ?? 0) });

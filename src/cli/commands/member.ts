@@ -8,7 +8,10 @@ import { Finding } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 
-/** A membership change waits for earlier changes, and for the newest member to catch up. */
+/**
+ * The minimum timeout of a membership change, which waits for earlier changes and for the newest member to
+ * catch up.
+ */
 const changeTimeoutMs = 30_000;
 
 export function addMemberCommands(program: Command): void {

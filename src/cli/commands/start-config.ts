@@ -15,7 +15,7 @@ import { printMessage } from '../terminal/output.js';
 import { correctAddress, ignoredJoinFlags } from './join-retry.js';
 import { joinFromTokenFile } from './join-token-file.js';
 
-/** A join may wait for other membership changes. */
+/** The timeout of a join, which may have to wait for other membership changes. */
 const joinTimeoutMs = 30_000;
 
 /** The join flags of `kvorum start`, which are validated together. */
@@ -118,7 +118,10 @@ async function withTokenFile(
   return { ...flags, ...derived };
 }
 
-/** One day, so that progress reporting outlasts a period without a leader. */
+/**
+ * The timeout of each progress poll. It is one day, so that progress reporting outlasts a period without a
+ * leader.
+ */
 const pollTimeoutMs = 86_400_000;
 
 /**
@@ -230,7 +233,8 @@ async function joinOptions(
       try {
         return await withClient(client, join, { needsLeader: true, signal });
       } catch (error) {
-        // With access control on, the read that finds the leader needs a user. A join has its own proof.
+        // With access control on, the read that waits for a leader is denied unless the client has a user.
+        // The join request is authenticated by its join token, so retry it without that read.
         if (!KvorumError.is(error, 'DENIED') || error.details['operation'] !== 'connect') throw error;
         return await withClient(client, join, { signal });
       }

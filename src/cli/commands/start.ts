@@ -120,7 +120,10 @@ function joinTokenFileOption(): Option {
   return new Option('--join-token-file <file>', text).env('KVORUM_JOIN_TOKEN_FILE');
 }
 
-/** It has no environment variable, which would be left set and create a token at every start. */
+/**
+ * This option has no environment variable, because a variable that is left set would create a token at every
+ * start.
+ */
 function recoverAccessOption(): Option {
   const text = 'if no root user can log in: write a root token, valid for one hour, to recovery.token in the data directory';
   return new Option('--recover-access', text);

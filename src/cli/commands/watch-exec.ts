@@ -8,7 +8,10 @@ import { decodeText, escapeKey, jsonOf } from '../terminal/escapes.js';
 import { exitCodes, Finding } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';
 
-/** Operating systems limit the size of a variable, some to 32 KiB. */
+/**
+ * The largest value that is passed in an environment variable. Operating systems limit the size of a
+ * variable, some to 32 KiB.
+ */
 const variableBytesMax = 16_384;
 
 /** `undefined` removes a variable inherited from an outer command. */

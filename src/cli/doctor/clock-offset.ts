@@ -19,8 +19,9 @@ export function clockOffsetOf(samples: readonly DateSample[]): ClockOffset | und
   if (dated.length === 0) return undefined;
   const minMs = Math.max(...dated.map(({ dateMs, receivedMs }) => dateMs - receivedMs));
   const upperBounds = dated.map(({ dateMs, sentMs }) => dateMs + 1_000 - sentMs);
-  // Node.js caches the header until a timer fires, so a stalled node can send an old one. A header is never
-  // early, so the lower bound holds, and upper bounds below it are discarded.
+  // Node.js caches the header until a timer fires, so a stalled node can send an old one. A header never
+  // shows a future time, so the lower bound still holds. Upper bounds below it come from old headers and are
+  // discarded.
   return { minMs, maxMs: Math.min(...upperBounds.filter((boundMs) => boundMs >= minMs)) };
 }
 

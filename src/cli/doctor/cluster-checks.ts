@@ -1,4 +1,5 @@
-// Checks the cluster as a whole: its members, failure tolerance and versions, and the nodes' own warnings.
+// The `kvorum doctor` checks of the cluster as a whole: its members, failure tolerance and versions, and the
+// nodes' own warnings.
 
 import type { NodeObservation, Observation } from './observation.js';
 import { checkEach, critical, warning, type CheckResult, type Problem } from './results.js';
@@ -63,7 +64,7 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
   if (nodes.every(({ reachable }) => !reachable)) return { summary: undefined, problems: [] };
   const missing = voters.filter((id) => !isAvailable(observation, id));
   const spare = voters.length - missing.length - (Math.floor(voters.length / 2) + 1);
-  // The nodes' own figure also covers a membership change in progress.
+  // Prefer the number that the nodes report, which also accounts for a membership change in progress.
   const tolerated = status.failuresTolerated ?? Math.max(0, spare);
   const available = `${voters.length - missing.length} of ${voters.length} voters available`;
   const restore = `Restart or replace ${missing.join(', ')}`;
@@ -89,7 +90,7 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
     const message = `a cluster with fewer than three voters tolerates no failure`;
     problems.push(warning(message, 'Start more nodes with --join until there are three.'));
   }
-  // DENIED and UNSUPPORTED concern the probe alone.
+  // DENIED and UNSUPPORTED mean only that the test write was not allowed, not that the cluster is unhealthy.
   if (probe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(probe.error.code)) {
     const advice =
       'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';

@@ -1,4 +1,5 @@
-// Runs every check on an observation, and formats the outcome. The `Diagnosis` is also the JSON output.
+// Runs every check of `kvorum doctor` on the data collected from the cluster (an `Observation`), and formats
+// the outcome. The `Diagnosis` is also the JSON output.
 
 import { visible } from '../terminal/escapes.js';
 import { paint, type Color } from '../terminal/output.js';

@@ -1,4 +1,5 @@
-// Checks what nodes need to work together: round trips, clocks and certificates.
+// The `kvorum doctor` checks of what nodes need in order to work together: round trips, clocks and
+// certificates.
 
 import { distanceMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { Observation } from './observation.js';
@@ -20,7 +21,8 @@ export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
   const timeoutMs =
     1_000 *
     (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
-  // The leader keeps the last round trip of a member that has stopped responding.
+  // Skip unavailable members: for a member that has stopped responding, the leader still reports the last
+  // round trip.
   const followers = nodes.filter(
     ({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true,
   );

@@ -1,4 +1,5 @@
-// Sends GET requests to one node over a reused connection, with the certificate checks and token of the client.
+// Sends the GET requests of `kvorum doctor` to one node over a reused connection, with the same certificate
+// checks and token as the client.
 
 import { Agent, get, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';

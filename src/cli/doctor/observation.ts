@@ -1,5 +1,6 @@
-// Collects what the checks evaluate: the cluster status, and each node's metrics and clock. It uses only requests
-// that every release with metrics serves. A failure is recorded for its node and does not end the collection.
+// Collects what the checks of `kvorum doctor` evaluate: the cluster status, and each node's metrics and
+// clock. It uses only requests that all releases with metrics can serve. A failure is recorded for its node
+// and does not end the collection.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
@@ -32,7 +33,7 @@ export interface Observation {
   readonly probe: Probe;
 }
 
-/** Longer than the second for which a node caches its metrics. */
+/** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */
 const measurementMs = 2_000;
 const intervalMs = 100;
 /** Lease ids count up from 1, so this one does not exist. */
@@ -47,7 +48,7 @@ export async function observe(
   const status = await readWholeStatus(client, timeoutMs);
   const links = status.nodes.map((node) => ({ node, http: new NodeHttp(node.address, options) }));
   try {
-    // Every first scrape must precede the probe, and every second one must follow it.
+    // Each node's metrics must be read once before the test writes (the probe) and once after them.
     const started = await Promise.all(
       links.map(async ({ node, http }) => ({ http, node: await begin(node, http) })),
     );
@@ -102,8 +103,9 @@ async function scrape(http: NodeHttp): Promise<Samples> {
 }
 
 /**
- * An idle node does not sync. Renewing a lease that does not exist makes every node sync its log, but changes no
- * key and no revision, and needs no permission.
+ * Sends test writes, because an idle node does not sync and so has no recent fsync latency. Renewing a lease
+ * that does not exist makes every node sync its log, but changes no key and no revision, and needs no
+ * permission.
  */
 async function probeLog(client: KvorumClient): Promise<Probe> {
   let writes = 0;
