@@ -36,7 +36,7 @@ export interface Observation {
 /** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */
 const measurementMs = 2_000;
 const intervalMs = 100;
-/** Lease ids count up from 1, so this one does not exist. */
+/** Clients choose lease ids at random, so a lease with this id almost certainly does not exist. */
 const absentLeaseId = Number.MAX_SAFE_INTEGER;
 
 export async function observe(

@@ -8,9 +8,12 @@ import type { Samples } from './samples.js';
 const syncMetric = 'kvorum_log_sync_duration_seconds';
 const meanSyncMsMax = 50;
 const meanSyncMsCritical = 500;
-/** A bound of the histogram. At most one sync in a hundred may exceed it. */
+/**
+ * A sync that takes longer than this is slow, and at most one sync in a hundred may be. It must be a bucket
+ * bound of the sync histogram.
+ */
 const slowSyncMs = 100;
-/** Without a probe, fewer syncs during the measurement are not representative. */
+/** Without test writes (the probe), the measurement needs at least this many syncs to be representative. */
 const unprobedSyncsMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
@@ -36,7 +39,7 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
   return checkEach(nodes, ({ metrics, earlier, state }) => {
     if (metrics === undefined) return undefined;
     const recent = syncsOf(metrics, earlier);
-    // A single probe may have ended after the metrics were cached.
+    // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && probe.writes > 1 && state === 'running') {
       const message = `completed no fsync while the cluster committed ${probe.writes} writes: its disk is stalled, or it receives no entries from the leader`;
       const advice = `${slowDiskAdvice} If the disk is idle, check the network to the leader.`;
@@ -57,7 +60,10 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
   });
 }
 
-/** Needed for the log, in addition to space for a second copy of the store during a snapshot transfer. */
+/**
+ * The free space needed for the log, in addition to space for a second copy of the store during a snapshot
+ * transfer.
+ */
 const reserveBytes = 2 ** 30;
 
 export function checkDiskSpace({ nodes }: Observation): CheckResult {

@@ -1,4 +1,4 @@
-// The results of checks, and the formatting that their messages share.
+// The result types of the `kvorum doctor` checks, and the formatting that their messages share.
 
 import type { NodeObservation } from './observation.js';
 
@@ -23,7 +23,10 @@ export interface NodeResult {
   readonly problems: readonly Omit<Problem, 'node'>[];
 }
 
-/** Runs a check on each node. It returns `undefined` if it has no data, and the summary then says so. */
+/**
+ * Runs `check` on each node. `check` returns `undefined` for a node without data, which the summary shows as
+ * unknown.
+ */
 export function checkEach(
   nodes: readonly NodeObservation[],
   check: (node: NodeObservation) => NodeResult | undefined,

@@ -23,7 +23,10 @@ export interface EtcdImportOptions extends Omit<ImportOptions, 'file'> {
   readonly force: boolean;
 }
 
-/** etcd limits a page by keys only, so the limit follows the sizes seen so far. */
+/**
+ * The desired size of a page. etcd limits a page only by its number of keys, so that number is adjusted to
+ * the sizes seen so far.
+ */
 const pageBytesTarget = 8 * 1_048_576;
 const pageKeysMin = 16;
 const pageKeysMax = 512;
@@ -49,7 +52,7 @@ export async function importFromEtcd(
       if (!force) checkUnchanged(revision, page);
       for (const kv of page.kvs) {
         read++;
-        // A lease belongs to a client of etcd, so here its keys would never expire.
+        // Skip leased keys: their lease belongs to a client of etcd, so in kvorum they would never expire.
         if (kv.lease === 0) yield entryOf(kv, read);
         else counts.leased++;
       }

@@ -25,7 +25,7 @@ export interface EtcdSourceOptions {
   readonly key?: string | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** The longest silence during one call. */
+  /** A call fails if it receives no data for this long. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }

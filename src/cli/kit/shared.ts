@@ -1,4 +1,4 @@
-// Helpers for the kit's commands: their first argument, and row output.
+// Helpers for the commands that inspect `kvorum/kit` data: their prefix argument, and row output.
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';

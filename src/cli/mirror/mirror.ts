@@ -219,7 +219,7 @@ export class Mirror {
   /**
    * Writes a step to the target, in one transaction if it fits and otherwise in pieces. The mirror record
    * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
-   * whole revision again.
+   * whole step again.
    */
   private async writeStep({ writes, revision }: BacklogStep): Promise<void> {
     const before = this.record as MirrorRecord;

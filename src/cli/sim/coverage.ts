@@ -1,5 +1,6 @@
-// Formats the coverage table of `kvorum sim`. Each row has a coverage point's count, its share of seeds, the
-// required minimum and a description.
+// Formats the coverage table of `kvorum sim`. A coverage point is a named event that the simulation counts.
+// Each row has one point's count, the share of seeds in which it occurred, the required minimum and a
+// description.
 
 import { groupCounts } from '../../sim/run/coverage.js';
 import { paint } from '../terminal/output.js';

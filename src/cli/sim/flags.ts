@@ -14,7 +14,10 @@ export interface SimFlags {
   readonly replay?: string;
   readonly messages?: boolean;
   readonly traceJson?: string;
-  /** By default, failing seeds are shrunk and replays are not. */
+  /**
+   * Whether to reduce a failing plan to a smaller one that still fails. By default, failing seeds are shrunk
+   * and replays are not.
+   */
   readonly shrink?: boolean;
   readonly out?: string;
   readonly floors?: boolean;

@@ -6,7 +6,7 @@ import type { ClusterMember } from '../../client/index.js';
 import { formatBytes } from './output.js';
 
 const pollMs = 500;
-/** A line every five seconds. */
+/** A progress line is printed once per this many polls, which is every five seconds. */
 const pollsPerLine = 10;
 
 /** One sample of the node's progress, from the leader and from the node itself. */

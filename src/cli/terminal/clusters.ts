@@ -33,9 +33,9 @@ const example =
   '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
 
 /**
- * Fills in a command's connection options from the named cluster. Explicit flags always win. A name from the
- * environment ranks below the other variables. A name given as a flag overrides them, because they may
- * describe another cluster. Throws `UsageError`.
+ * Fills in a command's connection options from the named cluster. Explicit flags always win. If the name
+ * comes from the environment, the other environment variables win too. If the name is given as a flag, the
+ * named cluster overrides those variables, because they may describe another cluster. Throws `UsageError`.
  */
 export function applyNamedCluster(command: Command): void {
   const name = command.getOptionValue('clusterName') as string | undefined;

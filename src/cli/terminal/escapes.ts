@@ -86,7 +86,7 @@ export function visibleLines(text: string): string {
   );
 }
 
-/** The colours of `paint`, line feeds and tabs, or a character to escape. */
+/** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */
 const lineParts = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
