@@ -55,7 +55,7 @@ describe('a join that is retried with another address', () => {
       client: { members, status: async () => ({ clusterId: 'c' }) },
       server: { address: 'new:1', status: () => ({ clusterId, nodeId: 'n2', appliedIndex }) },
       options: { timeoutMs: 1_000, signal },
-      say: (line: string) => done.push(line),
+      report: (line: string) => done.push(line),
     } as unknown as JoinRetry);
     return done;
   }
