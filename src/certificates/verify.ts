@@ -26,7 +26,7 @@ const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521
 const describedCharactersMax = 120;
 
 /**
- * Returns the certificate's identity. If `rules` deny anything, `chain` must include the trusted CAs; the
+ * Returns the certificate's identity. If the deny list has entries, `chain` must include the trusted CAs; the
  * default has only what the peer presented. Throws `IDENTITY`, or `DENIED` if the certificate or one of its
  * CAs is on the deny list. The error names the failed rule, the subject, the issuer and the expiry.
  */

@@ -6,6 +6,7 @@ import { isatty } from 'node:tty';
 import type { startServer as StartServer } from '../../gateway/start.js';
 import type { BackupFile } from '../../server/backup/file.js';
 import type { AuditConfig } from '../../server/config/audit.js';
+import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
@@ -125,7 +126,8 @@ function joinTokenFileOption(): Option {
  * start.
  */
 function recoverAccessOption(): Option {
-  const text = 'if no root user can log in: write a root token, valid for one hour, to recovery.token in the data directory';
+  const text =
+    'if no root user can log in: write a root token, valid for one hour, to recovery.token in the data directory';
   return new Option('--recover-access', text);
 }
 
@@ -145,6 +147,22 @@ function auditFileOption(): Option {
   const text =
     'append the audit log to this file, relative to the data directory (default: "audit" in the cluster file, else stderr)';
   return new Option('--audit-file <file>', text).env('KVORUM_AUDIT_FILE');
+}
+
+/** Opens the file of `--restore`, if the flag is given and this node may restore it. */
+async function openRestore(
+  { restore, acceptDataLoss }: StartFlags,
+  name: string,
+  { members }: Pick<ClusterConfig, 'members'>,
+  dataDirectory: string,
+  signal: AbortSignal,
+): Promise<BackupFile | undefined> {
+  if (restore === undefined) return undefined;
+  // Check before reading what may be a large file.
+  (await import('../../server/backup/restore-node.js')).checkMayRestore(name, members);
+  (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
+  const { openBackupToRestore } = await import('../../server/backup/file.js');
+  return openBackupToRestore(restore, dataDirectory, signal, acceptDataLoss);
 }
 
 async function runStart(flags: StartFlags): Promise<void> {
@@ -174,13 +192,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const cluster = readCluster();
   let backup: BackupFile | undefined;
   try {
-    if (flags.restore !== undefined) {
-      // Check before reading what may be a large file.
-      (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
-      (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
-      const { openBackupToRestore } = await import('../../server/backup/file.js');
-      backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal, flags.acceptDataLoss);
-    }
+    backup = await openRestore(flags, name, cluster, dataDirectory, stopping.signal);
     server = await startServer({
       nodeId: name,
       cluster,
@@ -210,6 +222,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${visible(text)}\n`);
+  if (flags.restore !== undefined) printMessage(`kvorum ${name} restored ${flags.restore} as a new cluster`);
   void followJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;

@@ -14,7 +14,8 @@ const isServing = ({ leader, hasQuorum }: Status): boolean => hasQuorum ?? leade
 
 export function HealthBadge(): VNode | null {
   const { data, error } = status.value;
-  if (error !== undefined) return <Badge tone="bad">Not connected</Badge>;
+  if (error !== undefined)
+    return <Badge tone="bad">{error.status === 401 ? 'Signed out' : 'Not connected'}</Badge>;
   if (data === undefined) return null;
   if (!isServing(data)) return <Badge tone="bad">No quorum</Badge>;
   return warningsOf(data).length > 0 ? (

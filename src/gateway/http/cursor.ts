@@ -11,7 +11,7 @@ export interface Cursor {
   readonly key: ByteString;
 }
 
-/** The length of the key makes a truncated cursor invalid. */
+/** The cursor includes the key's length, so that truncation is detected. */
 export function encodeCursor({ revision, key }: Cursor): string {
   return Buffer.from(`${revision}:${key.length}:${key}`, 'latin1').toString('base64url');
 }

@@ -189,7 +189,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_disk_free_bytes: {
     type: 'gauge',
-    help: 'Free space on the disk of the data directory, spare log files included; NaN while unknown.',
+    help: 'Free space on the disk of the data directory, plus the preallocated log segments that the node can reuse; NaN while unknown.',
     unit: 'bytes',
     from: 'server/observability',
     read: ({ node }) => node.health?.diskFreeBytes ?? NaN,

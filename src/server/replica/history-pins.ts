@@ -85,14 +85,14 @@ export class HistoryPins {
 function expiryOf(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): KvorumError | undefined {
   if (isDiskLow) {
     const message =
-      'the transfer was cancelled: the disk is nearly full and the transfer blocks the garbage collection of compacted history; retry';
+      'the backup or snapshot transfer was cancelled: the disk is nearly full and the transfer blocks the garbage collection of compacted history; retry';
     return new KvorumError('UNAVAILABLE', message);
   }
   if (idleMs >= pinIdleMsMax) {
-    const message = `the transfer was cancelled: it was idle for ${pinIdleMsMax} ms while blocking the garbage collection of compacted history; retry`;
+    const message = `the backup or snapshot transfer was cancelled: it was idle for ${pinIdleMsMax} ms while blocking the garbage collection of compacted history; retry`;
     return new KvorumError('UNAVAILABLE', message);
   }
   if (delayMs < pinDelayMsMax) return undefined;
-  const message = `the transfer was cancelled: transfers have blocked the garbage collection of compacted history for ${pinDelayMsMax} ms; retry`;
+  const message = `the backup or snapshot transfer was cancelled: transfers have blocked the garbage collection of compacted history for ${pinDelayMsMax} ms; retry`;
   return new KvorumError('UNAVAILABLE', message);
 }

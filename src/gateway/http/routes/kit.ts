@@ -128,7 +128,7 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Skip the event that a follower keeps failing on',
     parameters: {},
     body: { bytesMax, schema: skipRequest },
-    responses: { 200: done, 409: { description: 'That event does not block the follower.' } },
+    responses: { 200: done, 409: { description: 'The log consumer is not blocked by the event with this id.' } },
     handle: (context) => withKit(context, (kit, kv) => kit.skip(kv, context.json)),
   }),
   route({

@@ -34,7 +34,7 @@ export class LeaseDeletion implements Prefetch {
         return true;
       }
       const existing = existingOf(memtables.head(key));
-      assert(existing !== undefined, 'a key attached to a lease does not exist');
+      assert(existing !== undefined, 'the lease table lists a key that is missing from the store');
       change.delete(key, existing);
       this.deleted++;
     }
