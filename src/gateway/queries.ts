@@ -131,6 +131,8 @@ class PendingQuery {
 
 function frameOf(query: Query, timeoutMs: number): RequestFrame {
   const { consistency = linearizable, revision = 0, minRevision = 0 } = query;
-  const request = { ...query, consistency, revision, minRevision, readFrom: 'nearest' } as EngineRequest;
+  // A spread followed by new properties takes V8's slow path, and would be the most expensive step of a get.
+  const defaults = { consistency, revision, minRevision, readFrom: 'nearest' };
+  const request = Object.assign({}, query, defaults) as EngineRequest;
   return requestRule(request).frame(request, 0, timeoutMs, undefined) as RequestFrame;
 }
