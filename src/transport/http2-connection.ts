@@ -8,12 +8,14 @@ import type { Identity, Origin } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { originOf } from './admission.js';
 import type { BufferHolder } from './buffer-budget.js';
+import { Http2Output, type OutputScheduler } from './http2-output.js';
 
 export interface Http2ConnectionOptions {
   /** Paused, with the preface still unread. */
   readonly socket: Socket;
   readonly identity: Identity | undefined;
-  readonly scheduler: InputScheduler;
+  readonly inputScheduler: InputScheduler;
+  readonly outputScheduler: OutputScheduler;
   readonly admit: () => KvorumError | undefined;
 }
 
@@ -36,38 +38,50 @@ export class Http2Connection implements BufferHolder {
   /** Set by the server: changes each piece of input before it is delivered. */
   filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
+  private readonly output: Http2Output;
   /** Counts the pieces delivered and the writes completed. */
   private activity = 0;
   private abandonedTimer: NodeJS.Timeout | undefined;
 
-  constructor({ socket, identity, scheduler, admit }: Http2ConnectionOptions) {
+  constructor({ socket, identity, inputScheduler, outputScheduler, admit }: Http2ConnectionOptions) {
     this.socket = socket;
+    this.output = new Http2Output(socket, outputScheduler);
     this.identity = identity;
     this.remote = originOf(socket.remoteAddress);
     this.admit = admit;
     const drop = (): void => this.drop();
-    const wake = (): void => scheduler.wake(this);
+    const wake = (): void => inputScheduler.wake(this);
     socket.setKeepAlive(true, keepAliveMs);
     socket.on('readable', wake).on('error', drop).on('end', drop).on('close', drop);
     this.stream = new Duplex({
       read: wake,
-      writev: (parts, done) => this.write(parts, done),
-      final: (done) => {
-        socket.destroySoon();
-        done();
-      },
+      writev: (parts, done) =>
+        this.output.write(
+          parts.map(({ chunk }) => chunk as Buffer),
+          () => {
+            this.activity++;
+            done();
+          },
+        ),
+      final: (done) =>
+        this.output.flushAll(() => {
+          socket.destroySoon();
+          done();
+        }),
     });
     this.stream.on('resume', wake).on('error', drop).on('close', drop);
     this.stream.on('pause', () => this.dropIfAbandoned());
   }
 
   get heldBytes(): number {
-    return this.stream.destroyed ? 0 : this.socket.writableLength + this.countHeldBytes();
+    return this.stream.destroyed ? 0 : this.output.unsentBytes + this.countHeldBytes();
   }
 
   drop(): void {
     clearTimeout(this.abandonedTimer);
     this.stream.destroy();
+    // The output may end with a GOAWAY that gives the reason.
+    this.output.flushAll();
     this.socket.destroy();
   }
 
@@ -96,18 +110,6 @@ export class Http2Connection implements BufferHolder {
       if (activity === this.activity && stream.writableLength === 0) this.drop();
       else this.dropIfAbandoned();
     }, abandonedCheckMs).unref();
-  }
-
-  private write(parts: { chunk: Buffer }[], done: () => void): void {
-    const { socket } = this;
-    const written = (): void => {
-      this.activity++;
-      done();
-    };
-    socket.cork();
-    // A failed write also emits `error` on the socket, which drops the connection.
-    parts.forEach(({ chunk }, at) => socket.write(chunk, at === parts.length - 1 ? written : undefined));
-    socket.uncork();
   }
 }
 

@@ -5,6 +5,7 @@ import type { Identity } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
 import { Http2Connection, InputScheduler } from './http2-connection.js';
+import { OutputScheduler } from './http2-output.js';
 
 export interface ProtocolSwitchOptions {
   /** How long a connection may take to show its protocol. */
@@ -21,7 +22,8 @@ export class ProtocolSwitch {
   readonly connections = new Set<Http2Connection>();
   private readonly options: ProtocolSwitchOptions;
   private readonly undecided = new Set<Socket>();
-  private readonly scheduler = new InputScheduler();
+  private readonly inputScheduler = new InputScheduler();
+  private readonly outputScheduler = new OutputScheduler();
 
   constructor(options: ProtocolSwitchOptions) {
     this.options = options;
@@ -67,7 +69,8 @@ export class ProtocolSwitch {
     const connection = new Http2Connection({
       socket,
       identity: identityOf(socket),
-      scheduler: this.scheduler,
+      inputScheduler: this.inputScheduler,
+      outputScheduler: this.outputScheduler,
       admit: () => admit(socket),
     });
     this.connections.add(connection);

@@ -22,6 +22,8 @@ type Request = RequestOf<MethodName>;
 type Response = ResponseOf<MethodName>;
 
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
+/** Node copies these options and sets `endStream` on the copy, which is slow if the property is new. */
+const responseOptions = { endStream: false, waitForTrailers: true, sendDate: false } as const;
 const okTrailers = { 'grpc-status': '0' } as const;
 /** A stream with more unsent bytes is not writable. */
 const unsentBytesMax = 262_144;
@@ -206,8 +208,8 @@ export class GrpcExchange implements ResponseStream<Response> {
   private respond(): void {
     const { stream } = this;
     if (stream.headersSent) return;
-    stream.respond(responseHeaders, { waitForTrailers: true });
-    stream.once('wantTrailers', () => {
+    stream.respond(responseHeaders, responseOptions);
+    stream.on('wantTrailers', () => {
       stream.sendTrailers(this.trailers);
       closeAfterResponse(stream);
     });
