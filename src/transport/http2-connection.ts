@@ -64,7 +64,7 @@ export class Http2Connection implements BufferHolder {
           },
         ),
       final: (done) =>
-        this.output.flushAll(() => {
+        this.output.flush(() => {
           socket.destroySoon();
           done();
         }),
@@ -81,7 +81,7 @@ export class Http2Connection implements BufferHolder {
     clearTimeout(this.abandonedTimer);
     this.stream.destroy();
     // The output may end with a GOAWAY that gives the reason.
-    this.output.flushAll();
+    this.output.flush();
     this.socket.destroy();
   }
 

@@ -9,25 +9,19 @@ const unsentBytesMax = 16_384;
 /** `node:http2` writes the trailers in the third tick, counting the one in which it wrote the data. */
 const delayTicks = 3;
 /**
- * To estimate the bandwidth, gRPC clients send a PING after every response unless one is unacknowledged. To make
- * PINGs rare, an ACK is withheld for this long and then joins the next output. After twice this time it is sent alone.
+ * To estimate the bandwidth, gRPC clients send a PING after almost every response. Its ACK waits this long for
+ * other output.
  */
-const pingAckDelayMs = 100;
+const pingAckDelayMs = 10;
 const pingAckHeader = Buffer.from([0, 0, 8, 6, 1, 0, 0, 0, 0]);
 const pingAckBytes = pingAckHeader.length + 8;
-
-interface WithheldAck {
-  readonly frame: Buffer;
-  readonly dueMs: number;
-  readonly timer: NodeJS.Timeout;
-}
 
 export class Http2Output {
   private readonly socket: Writable;
   private readonly scheduler: OutputScheduler;
   private chunks: Buffer[] = [];
   private bytes = 0;
-  private ack: WithheldAck | undefined;
+  private ackTimer: NodeJS.Timeout | undefined;
 
   constructor(socket: Writable, scheduler: OutputScheduler) {
     this.socket = socket;
@@ -38,34 +32,25 @@ export class Http2Output {
     return this.bytes + this.socket.writableLength;
   }
 
-  /** The chunks together must be whole frames, as `node:http2` writes them. Calls `done` when more may be written. */
+  /** Calls `done` when more may be written. */
   write(chunks: readonly Buffer[], done: () => void): void {
-    const ack = chunks.find(isPingAck);
-    if (ack !== undefined && chunks.length === 1 && this.ack === undefined) {
-      const timer = setTimeout(() => this.flushAll(), 2 * pingAckDelayMs).unref();
-      this.ack = { frame: ack, dueMs: performance.now() + pingAckDelayMs, timer };
-      return done();
+    for (const chunk of chunks) {
+      this.chunks.push(chunk);
+      this.bytes += chunk.length;
     }
-    // ACKs stay in order.
-    if (this.ack !== undefined && (ack !== undefined || performance.now() >= this.ack.dueMs))
-      this.releaseAck();
-    for (const chunk of chunks) this.append(chunk);
-    // This includes the ACK, which a client needs to enlarge its window for large responses.
-    if (this.unsentBytes >= unsentBytesMax) return this.flushAll(done);
-    this.scheduler.schedule(this);
+    if (this.unsentBytes >= unsentBytesMax) return this.flush(done);
+    if (this.chunks.length === 1 && this.chunks.every(isPingAck))
+      this.ackTimer ??= setTimeout(() => this.flush(), pingAckDelayMs).unref();
+    else this.scheduler.schedule(this);
     done();
-  }
-
-  /** Like `flush`, but includes a withheld ACK. */
-  flushAll(done?: () => void): void {
-    this.releaseAck();
-    this.flush(done);
   }
 
   /** Calls `done` when the socket has sent everything. A failed write also emits `error` on the socket. */
   flush(done?: () => void): void {
     const { socket, chunks, bytes } = this;
     this.scheduler.cancel(this);
+    clearTimeout(this.ackTimer);
+    this.ackTimer = undefined;
     this.chunks = [];
     this.bytes = 0;
     if (!socket.writable) return done?.();
@@ -77,18 +62,6 @@ export class Http2Output {
     socket.cork();
     chunks.forEach((chunk, at) => socket.write(chunk, at === chunks.length - 1 ? done : undefined));
     socket.uncork();
-  }
-
-  private append(chunk: Buffer): void {
-    this.chunks.push(chunk);
-    this.bytes += chunk.length;
-  }
-
-  private releaseAck(): void {
-    if (this.ack === undefined) return;
-    clearTimeout(this.ack.timer);
-    this.append(this.ack.frame);
-    this.ack = undefined;
   }
 }
 

@@ -4,10 +4,10 @@ import { Writable } from 'node:stream';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Http2Output, OutputScheduler } from '../../src/transport/http2-output.js';
 
-beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }));
 afterEach(() => void vi.useRealTimers());
 
-const ack = (payload: string): string => `\0\0\x08\x06\x01\0\0\0\0${payload.repeat(8)}`;
+const ack = '\0\0\x08\x06\x01\0\0\0\0any data';
 
 async function ticks(count: number): Promise<void> {
   for (let tick = 0; tick < count; tick++) await new Promise((resolve) => setImmediate(resolve));
@@ -53,39 +53,29 @@ test('the writer must wait once 16 KiB are unsent', async () => {
   expect(write('x'.repeat(384))).toBe(false);
 });
 
-test('a PING ACK joins the first output after 100 ms', async () => {
+test('a PING ACK waits for the next output', async () => {
   const { written, write } = open();
-  write(ack('a'));
-  write('early');
-  await ticks(3);
-  vi.advanceTimersByTime(100);
-  write('late');
+  write(ack);
+  await ticks(5);
+  write('response');
   await ticks(3);
   vi.advanceTimersByTime(1_000);
-  expect(written).toEqual(['early', `${ack('a')}late`]);
+  expect(written).toEqual([`${ack}response`]);
 });
 
-test('a PING ACK is sent alone after 200 ms', () => {
+test('a PING ACK is sent alone after 10 ms', () => {
   const { written, write } = open();
-  write(ack('a'));
-  vi.advanceTimersByTime(200);
-  expect(written).toEqual([ack('a')]);
+  for (let count = 1; count <= 2; count++) {
+    write(ack);
+    vi.advanceTimersByTime(10);
+    expect(written).toEqual(Array(count).fill(ack));
+  }
 });
 
-test('PING ACKs stay in order, and data that looks like one stays in its frame', async () => {
-  const { written, write } = open();
-  write(ack('a'));
-  write(ack('b'));
-  write(ack('c'));
-  write('frame header', ack('d'));
-  await ticks(3);
-  expect(written).toEqual([`${ack('a')}${ack('b')}${ack('c')}frame header${ack('d')}`]);
-});
-
-test('large output is written at once, with a withheld PING ACK', () => {
+test('large output is written at once, after the output before it', () => {
   const { written, write } = open();
   const large = 'x'.repeat(20_000);
-  write(ack('a'));
+  write('small');
   write(large);
-  expect(written).toEqual([large + ack('a')]);
+  expect(written).toEqual([`small${large}`]);
 });
