@@ -33,7 +33,7 @@ const { values, positionals } = parseArgs({
 const rateKeys = 1_000;
 const keysPerFill = 100;
 /** V8 optimizes by the number of calls, not by time. */
-const warmUp: Limits = { operationsMax: 15_000, seconds: 8 };
+const warmUp: Limits = { operationsMax: 40_000, seconds: 12 };
 const failoverSeconds = 3;
 const killAfterMs = 300;
 
