@@ -122,7 +122,7 @@ test('the commands of docs/operations/backup.md work as documented', async () =>
     }
   }
   expect(readdirSync(cwd)).toEqual(['monday.backup', 'users.ndjson']);
-  const lines = blocksOf(page, 'json')[0] ?? '';
+  const lines = blocksOf(page.slice(page.indexOf('## Export and import')), 'json')[0] ?? '';
   expect((await kvorum(['import', '-'], { input: lines })).stdout).toContain('wrote 1 key, 1 already had');
 
   await shared.cluster.stopAll();
