@@ -1,14 +1,14 @@
 // npm run bench:run -- peers: compares kvorum with another system under the same loads, on this machine.
 //
-//   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N] [--out
-// DIR]
+//   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N]
+//                              [--ops put,get] [--out DIR]
 //
 // --beside: etcd (with a load generator in Go), etcd3 (etcd through that npm client), nats or redis. The last
 // three are driven from Node, as kvorum is. Both systems stay running and are loaded alternately, so both
 // runs of a pair see the same machine conditions. Each load warms up until its rate settles. --quick takes
-// under ten minutes. --keys-max skips loads with more keys. Writes JSON and SVG files named after the peer
-// (etcd.json, etcd.svg) to DIR. For etcd, run `test/bench/etcd/etcd.sh install` first. ETCD_BIN, NATS_BIN and
-// REDIS_BIN name the directories of programs that are not on PATH.
+// under ten minutes. --keys-max skips loads with more keys, and --ops those of other operations. Writes JSON
+// and SVG files named after the peer (etcd.json, etcd.svg) to DIR. For etcd, run `test/bench/etcd/etcd.sh
+// install` first. ETCD_BIN, NATS_BIN and REDIS_BIN name the directories of programs that are not on PATH.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,6 +31,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string' },
     'keys-max': { type: 'string', default: '1000000' },
+    ops: { type: 'string' },
     out: { type: 'string', default: 'bench-peers' },
   },
 });
@@ -85,7 +86,11 @@ function chosenDataSets(): readonly DataSet[] {
 async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
   const rows: Row[] = [];
   for (const dataSet of chosenDataSets()) {
-    const { keys, workloads } = dataSet;
+    const { keys } = dataSet;
+    const workloads = dataSet.workloads.filter(
+      ({ operation }) => values.ops?.split(',').includes(operation) ?? true,
+    );
+    if (workloads.length === 0) continue;
     console.error(`filling ${keys} keys`);
     for (const system of [kvorum, peer]) await fill(system, dataSet);
     for (const workload of workloads) {
