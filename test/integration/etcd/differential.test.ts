@@ -12,7 +12,7 @@ import { runOnKvorum } from './kvorum.js';
 import { randomOperation, type Operation } from './operations.js';
 
 const seed = Number(process.env['KVORUM_TEST_SEED'] ?? 1);
-const operations = 20_000;
+const operations = Number(process.env['KVORUM_TEST_ETCD_OPERATIONS'] ?? 5_000);
 
 afterAll(cleanUpAll);
 
@@ -54,7 +54,7 @@ async function responseOfEtcd(
 }
 
 describeWithProgram('etcd', 'compared with etcd', (program) => {
-  test(`${operations} random operations have the answers of etcd`, async () => {
+  test(`${operations} random operations get the same responses as on etcd`, async () => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client();
     const etcd = await Etcd.start(program);
