@@ -160,7 +160,7 @@ export async function runUndisturbed(load: Load, limits: Limits): Promise<Measur
     const share = (after.stolen - before.stolen) / Math.max(1, after.all - before.all);
     if (share <= stolenShareMax) return measured;
     const isLast = tries === triesMax;
-    console.error(`the host kept ${Math.round(100 * share)} % of a run: ${isLast ? 'it counts' : 'again'}`);
+    console.error(`CPU steal was ${Math.round(100 * share)}%: ${isLast ? 'keeping' : 'repeating'} the run`);
     if (isLast) return measured;
   }
 }
