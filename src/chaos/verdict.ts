@@ -262,7 +262,11 @@ function mirrored({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
   const { keys, different, timesAnew } = end;
   const name = 'mirrored';
   if (different.length > 0) {
-    return [violatedBy(name, [`the mirror cluster differs from its source in these keys: ${different.slice(0, 5).join(', ')}`])];
+    return [
+      violatedBy(name, [
+        `the mirror cluster differs from its source in these keys: ${different.slice(0, 5).join(', ')}`,
+      ]),
+    ];
   }
   const recopyNote =
     timesAnew === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(timesAnew, 'time')}`;

@@ -73,7 +73,9 @@ const commandGroups: readonly CommandGroup[] = [
  */
 export async function createProgram(argv: readonly string[] = [], isQuiet = false): Promise<Command> {
   const program = new Command('kvorum')
-    .description('A strongly consistent key-value store. Writes are replicated with Raft and synced to disk before they are acknowledged.')
+    .description(
+      'A strongly consistent key-value store. Writes are replicated with Raft and synced to disk before they are acknowledged.',
+    )
     .version(packageVersion())
     // Otherwise -V is recognized anywhere, and `put key -Version2` succeeds without writing.
     .enablePositionalOptions()

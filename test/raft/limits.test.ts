@@ -128,7 +128,8 @@ describe('entries read from disk', () => {
     cluster.now += 50;
     cluster.step('n1', { kind: 'timeout' });
     while (cluster.member('n1').toRead.length === 0) {
-      if (cluster.deliver() === undefined && !cluster.persist('n3')) throw new Error('no message or WAL write is pending');
+      if (cluster.deliver() === undefined && !cluster.persist('n3'))
+        throw new Error('no message or WAL write is pending');
     }
     return cluster;
   }

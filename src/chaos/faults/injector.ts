@@ -230,7 +230,9 @@ export class Injector {
       departure === 'lost'
         ? `${names} lost with its data and replaced`
         : `${names} removed and a new member added`;
-    return { words: votes ? how : `${how}; note: the replacement node was still catching up when the fault ended` };
+    return {
+      words: votes ? how : `${how}; note: the replacement node was still catching up when the fault ended`,
+    };
   }
 
   /** Destroys a majority. The survivors are chosen only from nodes that were healthy under a leader. */

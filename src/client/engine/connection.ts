@@ -475,7 +475,9 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();
-      this.closeLink('closed as a duplicate: this client is already connected to the same node at another address');
+      this.closeLink(
+        'closed as a duplicate: this client is already connected to the same node at another address',
+      );
       this.state = 'parked';
       return;
     }

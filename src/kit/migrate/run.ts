@@ -89,7 +89,9 @@ export class MigrationRun {
     };
     await this.#migration.up({ tx, id, attempt: ++this.#attempt, signal: this.#options.signal, each });
     if (this.#isInEach)
-      throw invalid(`the migration ${this.#migration.id} returned while each() was still running; await the call to each()`);
+      throw invalid(
+        `the migration ${this.#migration.id} returned while each() was still running; await the call to each()`,
+      );
     // A migration with a half-done range is not applied, even if `up` caught the error.
     if (failure !== undefined) throw failure.error;
   }

@@ -182,7 +182,10 @@ export class Scrubber implements StreamTopic {
     if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');
     const checkCurrent = (): void => {
       if (!this.isStopped && this.options.generation() === generation) return;
-      throw new KvorumError('UNAVAILABLE', 'the node stopped or installed a snapshot during the scrub; run it again');
+      throw new KvorumError(
+        'UNAVAILABLE',
+        'the node stopped or installed a snapshot during the scrub; run it again',
+      );
     };
     this.options.report({ kind: 'scrubStarted', isRequested });
     const corruption = await this.options.verify(async (bytes, busyMs) => {

@@ -128,7 +128,10 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Skip the event that a follower keeps failing on',
     parameters: {},
     body: { bytesMax, schema: skipRequest },
-    responses: { 200: done, 409: { description: 'The log consumer is not blocked by the event with this id.' } },
+    responses: {
+      200: done,
+      409: { description: 'The log consumer is not blocked by the event with this id.' },
+    },
     handle: (context) => withKit(context, (kit, kv) => kit.skip(kv, context.json)),
   }),
   route({

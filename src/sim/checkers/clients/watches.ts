@@ -201,7 +201,10 @@ class WatchChecker {
         );
       }
     }
-    if (this.set?.revision !== revision) return resync(`received part of the current state at revision ${revision}, for a resync that never began`);
+    if (this.set?.revision !== revision)
+      return resync(
+        `received part of the current state at revision ${revision}, for a resync that never began`,
+      );
     for (const { entry } of events) if (entry !== undefined) this.set.records.push(entry);
     if (more) return undefined;
     const { records } = this.set;
