@@ -17,15 +17,15 @@ function freeze() {
 
 const [prototype, method] = to === 'kvorum' ? [WebSocket.prototype, 'send'] : [Socket.prototype, 'write'];
 const original = prototype[method];
-let lostConnection;
+const lostConnections = new Set();
 
 prototype[method] = function (data, ...rest) {
   // The kvorum client could retry on another connection, so it loses all of them.
-  if (lostConnection === this || (lostConnection !== undefined && to === 'kvorum')) return true;
+  if (lostConnections.has(this) || (lostConnections.size > 0 && to === 'kvorum')) return true;
   if (!Buffer.from(data).includes(marker)) return original.call(this, data, ...rest);
   if (request === 'delivered') return original.call(this, data, freeze);
   // The process runs on, so that a bridge which does not wait for the response records its progress too early.
-  lostConnection = this;
+  lostConnections.add(this);
   report();
   return true;
 };
