@@ -56,6 +56,10 @@ const linesOf = (text: string): string[] =>
   text.split('\n').filter((line) => /^kvorum_(snapshots|is_)/.test(line));
 
 describe('the metrics', () => {
+  it('include garbage collection before the first one has run', async () => {
+    expect(await metricsOf({}).text()).toContain('nodejs_gc_duration_seconds_count{kind="minor"}');
+  });
+
   it('show the memory budget, and the limit and usage of each part', async () => {
     const lines = (await metricsOf({}).text()).split('\n');
     expect(lines.filter((line) => line.startsWith('kvorum_memory_'))).toEqual([

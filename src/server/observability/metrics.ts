@@ -1,7 +1,7 @@
 // Declares and serves a node's Prometheus metrics. Values are read from the node at scrape time, so the hot
 // path counts nothing twice. `docs/reference/metrics.md` is generated from these declarations.
 
-import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
+import { collectDefaultMetrics, Counter, Gauge, type Histogram, Registry } from 'prom-client';
 import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.js';
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
@@ -634,6 +634,9 @@ export class Metrics {
     this.options = options;
     this.contentType = this.registry.contentType;
     collectDefaultMetrics({ register: this.registry });
+    // Without this, the series is absent until the first garbage collection.
+    const collections = this.registry.getSingleMetric('nodejs_gc_duration_seconds') as Histogram | undefined;
+    collections?.zero({ kind: 'minor' });
     const source = {
       ...options,
       lostLogLines: () => options.lostLogLines(),
