@@ -98,6 +98,20 @@ test('each resumes after the last committed page, even if up caught its error', 
     expect((await migrationStatus(kv, 'm/')).progress).toBeUndefined();
   }));
 
+test('each repeats a page whose entry was changed meanwhile', () =>
+  withNode(async (kv) => {
+    await fillUsers(kv, 2);
+    let isFirst = true;
+    const up: Migration['up'] = ({ each }) =>
+      each({ prefix: 'users/' }, async (entry, { tx }) => {
+        if (isFirst) await kv.put(entry.key, '5');
+        isFirst = false;
+        tx.put(entry.key, `${entry.text()}!`);
+      });
+    await migrate(kv, 'm/', [{ id: 'a', up }]);
+    expect(await valuesBelow(kv, 'users/')).toEqual(['5!', '0!']);
+  }));
+
 test('each does not overwrite a concurrent write, and shrinks pages that are too large', () =>
   withNode(async (kv) => {
     await fillUsers(kv, 3);

@@ -244,7 +244,7 @@ export const eventLogMutants: readonly Mutant[] = [
     name: 'a page of a migration does not compare its entries',
     test: {
       file: migrations,
-      name: 'each does not overwrite a concurrent write, and shrinks pages that are too large',
+      name: 'each repeats a page whose entry was changed meanwhile',
     },
     edits: [
       {

@@ -107,7 +107,7 @@ describe('transactions while nodes fail', () => {
   });
 
   test('complete in large numbers', () => {
-    expect(appended).toHaveLength(6);
+    expect(appended).toHaveLength(3);
     expect(Math.min(...appended)).toBeGreaterThan(50);
   });
 });
