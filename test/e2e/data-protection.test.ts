@@ -75,7 +75,9 @@ test('at the quota every protocol rejects puts, other writes go on, and a delete
   await kv.delete('large');
   await kv.put('k', 'v');
   expect(await etcd('maintenance/alarm', {})).not.toHaveProperty('alarms.0');
-  expect([await metric('store_quota_warning'), await metric('refuses_writes')]).toEqual([0, 0]);
+  // The node caches its metrics for a second.
+  await until(async () => (await metric('store_quota_warning')) === 0, 'the quota warning to clear');
+  expect(await metric('refuses_writes')).toBe(0);
 });
 
 test('scheduled backups survive an unusable or full directory and a restart, and can be restored', async () => {
