@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs';
 const benchmarks = new Map([
   ['access', 'the cost of access control, and of many logins at once'],
   ['budget', 'CPU time of a put and a get, by process and thread'],
+  ['cli-start', 'kvorum get from start to exit, compared with an empty Node process'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['console', 'the size of the web console, and its key tree with a million keys and under writes'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
