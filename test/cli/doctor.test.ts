@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { clockOffsetOf } from '../../src/cli/doctor/clock-offset.js';
 import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
-import type { NodeObservation, Observation } from '../../src/cli/doctor/observation.js';
+import { isBootstrapping, type NodeObservation, type Observation } from '../../src/cli/doctor/observation.js';
 import { Samples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
 
@@ -69,6 +69,7 @@ const ofOldNodes = {
 };
 const roundTrip = { 'kvorum_raft_follower_round_trip_seconds{peer="n2"}': 0.4 };
 const quotaWith = (dataBytes: number) => ({ quota: { dataBytes, quotaBytes: 100, warningBytes: 80 } });
+const delay = (seconds: number): Values => ({ nodejs_eventloop_lag_p99_seconds: seconds });
 const hourly = { kvorum_backup_interval_seconds: 3_600 };
 const minuteAhead = { clock: { minMs: 59_950, maxMs: 60_050 } };
 
@@ -80,6 +81,27 @@ test.each<[string, Changes, RegExp[]]>([
     [/^warning fsync n1 .* 200 ms, and 10 of 10/],
   ],
   ['a very slow disk', { metrics: syncs(1e6 + 2, 1_002, 2) }, [/^critical fsync n1/]],
+  [
+    'slow fsyncs on a starved CPU',
+    { metrics: { ...syncs(1e6 + 10, 1_002, 10), ...delay(0.18) } },
+    [/^warning fsync n1 the mean fsync takes 200 ms.*CPU starvation is the likely cause.* 180 ms Check CPU/],
+  ],
+  [
+    'fsyncs that the event-loop delay does not explain',
+    { metrics: { ...syncs(1e6 + 2, 1_002, 2), ...delay(0.18) } },
+    [/^critical fsync n1 the disk is slow/],
+  ],
+  [
+    'a few slow fsyncs with a normal event-loop delay',
+    { metrics: { ...syncs(1e6 + 20, 1_000.4, 2), ...delay(0.012) } },
+    [/^warning fsync n1 the disk is slow/],
+  ],
+  [
+    'no fsync on a starved CPU',
+    { metrics: { ...syncs(1e6, 1_000), ...delay(1.5) } },
+    [/^critical fsync n1 completed no fsync.*CPU starvation.* 1\.5 s Check CPU/],
+  ],
+  ['an event-loop delay with fast fsyncs', { metrics: delay(0.18) }, []],
   ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
   ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
@@ -168,6 +190,16 @@ test.each<[string, Changes, RegExp[]]>([
     { status: { leader: undefined, hasQuorum: false } },
     [/^critical failure-tolerance null there is no leader/],
   ],
+  [
+    'a bootstrap that waits for members',
+    { all: down, node: { isBootstrapping: true } },
+    [/^critical members null .*bootstrap waits for members .*: n2:7401, n3:7401 Start every member/],
+  ],
+  [
+    'a bootstrap that waits although all endpoints respond',
+    { all: { ...down, isBootstrapping: true } },
+    [/^critical members null .*bootstrap waits for members that are not among the endpoints/],
+  ],
   ['a single voter', { rest: { voters: ['n1'] } }, [/^warning failure-tolerance/]],
   ['a repair', { node: { state: 'catchingUp' } }, [/^warning members n1 it is repairing/]],
   [
@@ -192,6 +224,14 @@ test.each<[string, Changes, RegExp[]]>([
   );
   expect(lines).toEqual(expected.map((pattern) => expect.stringMatching(pattern) as string));
   expect(status).toBe(findings[0]?.severity ?? 'ok');
+});
+
+test.each([
+  ['waits for the bootstrap', 0, 4_358, true],
+  ['is opening its store', 0, 0, false],
+  ['belongs to a cluster', 9, 4_358, false],
+])('the metrics of a node that %s', (_name, level, dbBytes, expected) => {
+  expect(isBootstrapping(samplesOf({ kvorum_format_level: level, kvorum_db_bytes: dbBytes }))).toBe(expected);
 });
 
 test('a check without data is skipped, not passed', () => {

@@ -11,6 +11,7 @@ function isAvailable({ status, nodes }: Observation, id: string): boolean {
 }
 
 export function checkMembers(observation: Observation): CheckResult {
+  if (observation.nodes.some(({ isBootstrapping }) => isBootstrapping)) return checkBootstrap(observation);
   const { summary, problems } = checkEach(observation.nodes, (node) => ({
     measured: node.reachable ? (node.role ?? 'member') : 'unreachable',
     problems: memberProblems(observation, node),
@@ -20,6 +21,25 @@ export function checkMembers(observation: Observation): CheckResult {
     node,
   }));
   return { summary, problems: [...problems, ...notJoined] };
+}
+
+/** The member list is not available before the bootstrap, so only the given endpoints can be named. */
+function checkBootstrap({ nodes }: Observation): CheckResult {
+  const { summary } = checkEach(nodes, ({ isBootstrapping }) => ({
+    measured: isBootstrapping ? 'bootstrapping' : 'unreachable',
+    problems: [],
+  }));
+  const missing = nodes.filter(({ isBootstrapping }) => !isBootstrapping).map(({ address }) => address);
+  const awaited =
+    missing.length === 0
+      ? 'members that are not among the endpoints, or that cannot reach each other'
+      : `members that have not started or do not respond: ${missing.join(', ')}`;
+  const advice =
+    'Start every member of the cluster file, because a majority is not enough to bootstrap. Each running node logs the members that it waits for (formingWaits).';
+  return {
+    summary,
+    problems: [critical(`the cluster is new, and its bootstrap waits for ${awaited}`, advice)],
+  };
 }
 
 function memberProblems(observation: Observation, node: NodeObservation): Problem[] {

@@ -32,7 +32,7 @@ async function runDoctor(flags: DoctorFlags): Promise<void> {
   const diagnosis = diagnose(observation);
   if (flags.json) await writeJson(diagnosis);
   else for (const line of diagnosisLines(diagnosis)) await writeLine(line);
-  if (observation.nodes.every(({ reachable }) => !reachable))
+  if (observation.nodes.every(({ reachable, isBootstrapping }) => !reachable && !isBootstrapping))
     throw new Finding('unavailable', 'no node is reachable');
   if (diagnosis.status === 'ok') return;
   const failed = diagnosis.checks.filter(({ status }) => status === diagnosis.status).map(({ name }) => name);

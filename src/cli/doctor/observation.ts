@@ -18,6 +18,8 @@ export interface NodeObservation extends NodeReport {
   readonly roundTripMs?: number;
   /** Why a node that reported its status has no metrics. */
   readonly metricsError?: string;
+  /** The node runs, but refuses clients because it belongs to no cluster yet. */
+  readonly isBootstrapping?: boolean;
 }
 
 export interface Probe {
@@ -46,6 +48,10 @@ export async function observe(
 ): Promise<Observation> {
   const { timeoutMs } = options;
   const status = await readWholeStatus(client, timeoutMs);
+  if (status.nodes.every(({ reachable }) => !reachable)) {
+    const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
+    return { status, nodes, voters: await votersOf(client, status), probe: { writes: 0 } };
+  }
   const links = status.nodes.map((node) => ({ node, http: new NodeHttp(node.address, options) }));
   try {
     // Each node's metrics must be read once before the test writes (the probe) and once after them.
@@ -63,6 +69,27 @@ export async function observe(
   } finally {
     for (const { http } of links) http.close();
   }
+}
+
+/** A node that waits for the bootstrap does not report its status, but it serves its metrics. */
+async function observeUnreachable(node: NodeReport, options: HttpOptions): Promise<NodeObservation> {
+  const http = new NodeHttp(node.address, {
+    ...options,
+    timeoutMs: Math.min(options.timeoutMs, measurementMs),
+  });
+  try {
+    return { ...node, isBootstrapping: isBootstrapping(await scrape(http)) };
+  } catch {
+    // The reason from the status request already describes the failure.
+    return node;
+  } finally {
+    http.close();
+  }
+}
+
+/** A member that is still opening its store reports format level 0 too, but no size of the store. */
+export function isBootstrapping(metrics: Samples): boolean {
+  return metrics.value('kvorum_format_level') === 0 && (metrics.value('kvorum_db_bytes') ?? 0) > 0;
 }
 
 async function begin(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {

@@ -17,6 +17,8 @@ const slowSyncMs = 100;
 const unprobedSyncsMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
+const starvationAdvice =
+  'Check CPU usage with top, and look for CPU limits, steal time, swapping and expensive requests. If fsync stays slow once the delay is low, check the disk with iostat -x 1.';
 
 interface Syncs {
   readonly count: number;
@@ -35,14 +37,29 @@ function syncsOf(metrics: Samples, earlier?: Samples): Syncs {
   return { count, slowCount, totalMs: 1_000 * increase('_sum') };
 }
 
+/**
+ * The measured time of a sync includes the wait for the event loop, whereas the sync itself runs on another thread
+ * and does not delay the loop. Blames the CPU if the recent delay accounts for at least half of `syncMs`.
+ */
+function starvationOf(metrics: Samples, syncMs: number): string | undefined {
+  const delayMs = 1_000 * (metrics.value('nodejs_eventloop_lag_p99_seconds') ?? 0);
+  if (delayMs < syncMs / 2) return undefined;
+  return `CPU starvation is the likely cause, because the p99 event-loop delay is ${formatDuration(delayMs)}`;
+}
+
 export function checkFsync({ nodes, probe }: Observation): CheckResult {
   return checkEach(nodes, ({ metrics, earlier, state }) => {
     if (metrics === undefined) return undefined;
     const recent = syncsOf(metrics, earlier);
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && probe.writes > 1 && state === 'running') {
-      const message = `completed no fsync while the cluster committed ${probe.writes} writes: its disk is stalled, or it receives no entries from the leader`;
-      const advice = `${slowDiskAdvice} If the disk is idle, check the network to the leader.`;
+      const starvation = starvationOf(metrics, meanSyncMsCritical);
+      const cause = starvation ?? 'its disk is stalled, or it receives no entries from the leader';
+      const message = `completed no fsync while the cluster committed ${probe.writes} writes: ${cause}`;
+      const advice =
+        starvation === undefined
+          ? `${slowDiskAdvice} If the disk is idle, check the network to the leader.`
+          : starvationAdvice;
       return { measured: 'stalled', problems: [critical(message, advice)] };
     }
     const isRecent = recent.count >= (probe.writes > 0 ? 1 : unprobedSyncsMin);
@@ -52,11 +69,12 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
     const measured = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
     const hasSlowTail = slowCount > Math.max(1, count / 100);
     if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
-    const message = `the disk is slow: the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
-    return {
-      measured,
-      problems: [(meanMs > meanSyncMsCritical ? critical : warning)(message, slowDiskAdvice)],
-    };
+    const syncs = `the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
+    const starvation = starvationOf(metrics, Math.max(meanMs, slowSyncMs));
+    const problem = meanMs > meanSyncMsCritical ? critical : warning;
+    if (starvation === undefined)
+      return { measured, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
+    return { measured, problems: [problem(`${syncs}: ${starvation}`, starvationAdvice)] };
   });
 }
 
