@@ -77,6 +77,33 @@ describe('entry payloads', () => {
     );
   });
 
+  it('round trip with tags that repeat or differ in a single byte', () => {
+    const tag = fc.record({
+      principal: fc.constantFrom(undefined, 'a', 'b', ada, `${ada.slice(0, -1)}m`, `K${ada.slice(1)}`),
+      authorization: fc.constantFrom(
+        undefined,
+        { accessRevision: 1, isRoot: false },
+        { accessRevision: 1, isRoot: true },
+        { accessRevision: 2, isRoot: false },
+      ),
+    });
+    fc.assert(
+      fc.property(fc.array(fc.tuple(tag, fc.integer({ min: 1, max: 3 })), { size: 'medium' }), (repeats) => {
+        const tags = repeats.flatMap(([one, count]) => Array.from({ length: count }, () => one));
+        const payload = encodeEntryPayload(
+          times,
+          max,
+          tags.map(() => put),
+          tags.map(({ principal }) => principal),
+          tags.map(({ authorization }) => authorization),
+        );
+        // A follower's payload is a view into a larger buffer.
+        expect(decode(Buffer.concat([Buffer.alloc(3), payload]).subarray(3)).commands).toMatchObject(tags);
+      }),
+      { numRuns: 40 },
+    );
+  });
+
   it('keep the encoding of a principal tag', () => {
     const payload = encodeEntryPayload(times, 4, [put], ['kv']);
     const before = '04' + '0000000000408f40' + '00008056febc7842' + '01000000';

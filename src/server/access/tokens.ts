@@ -3,6 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { tokenUriOf } from '../../certificates/identity.js';
 import { tokenIdOf, tokenMatches } from '../../certificates/tokens.js';
+import type { Token } from '../../kv/access/model.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type Confirmations } from './confirmations.js';
@@ -27,6 +28,11 @@ export class Tokens {
   private readonly options: TokensOptions;
   /** By token id. */
   private readonly holders = new Map<string, Holders>();
+  /**
+   * All connections with one token share its principal. Each request compares the name and the token id several
+   * times, and V8 compares two strings by content unless they are the same object.
+   */
+  private readonly principals = new WeakMap<Token, Principal>();
 
   constructor(options: TokensOptions) {
     this.options = options;
@@ -81,7 +87,11 @@ export class Tokens {
     const { authorizer, cluster } = this.options;
     const token = authorizer.table.tokens.get(tokenId);
     if (token === undefined || !tokenMatches(text, token.sha256)) return undefined;
-    const principal = { name: tokenUriOf(cluster, token.user), tokenId };
+    let principal = this.principals.get(token);
+    if (principal === undefined) {
+      principal = { name: tokenUriOf(cluster, token.user), tokenId: token.id };
+      this.principals.set(token, principal);
+    }
     return authorizer.hasValidToken(principal) ? principal : undefined;
   }
 }

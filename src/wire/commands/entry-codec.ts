@@ -26,13 +26,7 @@ import {
 import { describe, type WireValue } from '../values.js';
 import { readCommand } from './command-codec.js';
 import { tooLarge } from './keys.js';
-import {
-  checkPrincipalTag,
-  readAuthorization,
-  readPrincipalTag,
-  principalTagBytes,
-  writePrincipalTag,
-} from './principal.js';
+import { checkPrincipalTag, principalTagBytes, PrincipalTagReader, PrincipalTagWriter } from './principal.js';
 
 /** The record's format version for a restored cluster and for any other. */
 const bootstrapFormatVersions = { restored: 3, plain: 2 } as const;
@@ -65,7 +59,8 @@ export interface BootstrapRecord {
 /**
  * Copies the commands verbatim into a new payload. `level` is the format level of the state they apply to.
  * `principals` has each command's authenticated sender, and may be omitted if all are anonymous.
- * `authorizations` needs `principals`, and may be omitted while access control is off. The caller must respect `entryLimits` and pass integer times in 0 .. 2^53-1; both are asserted.
+ * `authorizations` needs `principals`, and may be omitted while access control is off. The caller must
+ * respect `entryLimits` and pass integer times in 0 .. 2^53-1; both are asserted.
  */
 export function encodeEntryPayload(
   times: EntryTimes,
@@ -96,14 +91,14 @@ export function encodeEntryPayload(
   payload.writeDoubleLE(times.clusterTimeMs, 1);
   payload.writeDoubleLE(times.wallTimeMs, 9);
   payload.writeUInt32LE(commands.length, 17);
+  const tags = tagBytes === 0 ? undefined : new PrincipalTagWriter(payload);
   let offset = entryHeaderBytes;
   for (let i = 0; i < commands.length; i++) {
     const command = commands[i] as Uint8Array;
-    const principal = principals?.[i];
+    const tagAt = offset + commandHeaderBytes;
+    const start = tags?.write(tagAt, principals?.[i], authorizations?.[i]) ?? tagAt;
     payload.writeUInt32LE(command.length, offset);
-    const authorization = authorizations?.[i];
-    payload[offset + 4] = principalTagBytes(principal, authorization);
-    const start = writePrincipalTag(payload, offset + commandHeaderBytes, principal, authorization);
+    payload[offset + 4] = start - tagAt;
     payload.set(command, start);
     offset = start + command.length;
   }
@@ -141,6 +136,7 @@ export function decodeEntryPayload(
   const count = buffer.readUInt32LE(17);
   if (count > entryLimits.commandsMax) throw corrupt(`it has ${count} commands, over the limit`, 17);
   const commands: Command[] = [];
+  const tags = new PrincipalTagReader(buffer);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     if (offset + commandHeaderBytes > buffer.length)
@@ -149,7 +145,7 @@ export function decodeEntryPayload(
     const end = start + buffer.readUInt32LE(offset);
     if (end > buffer.length) throw corrupt(`it is truncated inside command ${i}`, offset);
     try {
-      commands.push(readLoggedCommand(buffer, offset, start, end, software));
+      commands.push(readLoggedCommand(buffer, offset, start, end, software, tags));
     } catch (error) {
       // Commands are validated before they are appended, so any error now means that the log is corrupt.
       if (!KvorumError.is(error)) throw error;
@@ -238,18 +234,14 @@ function readLoggedCommand(
   start: number,
   end: number,
   software: Pick<Software, 'commandLevels'>,
+  tags: PrincipalTagReader,
 ): Command {
   if (end - start > commandBytesMax) throw tooLarge('command', end - start, commandBytesMax);
   const tagAt = offset + commandHeaderBytes;
   if (tagAt === start) return readCommand(payload, start, end);
   checkPrincipalTag(payload, tagAt, start, payload[0] as number, software);
-  return readCommand(
-    payload,
-    start,
-    end,
-    readPrincipalTag(payload, tagAt, start),
-    readAuthorization(payload, tagAt),
-  );
+  tags.read(tagAt, start);
+  return readCommand(payload, start, end, tags.principal, tags.authorization);
 }
 
 function isLevel(level: number): boolean {

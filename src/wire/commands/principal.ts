@@ -25,8 +25,43 @@ export function principalTagBytes(
   return principal === undefined ? 0 : 1 + principal.length;
 }
 
+/**
+ * Writes the tags of one entry. Consecutive commands usually have the same tag, and copying it word by word is
+ * several times faster than encoding it again.
+ */
+export class PrincipalTagWriter {
+  private readonly payload: Buffer;
+  private readonly view: DataView;
+  /** The last tag, and its position. */
+  private principal: PrincipalName | undefined = undefined;
+  private authorization: Authorization | undefined = undefined;
+  private lastAt = 0;
+  private length = 0;
+
+  constructor(payload: Buffer) {
+    this.payload = payload;
+    this.view = new DataView(payload.buffer, payload.byteOffset, payload.length);
+  }
+
+  /** Returns the offset after the tag. */
+  write(at: number, principal: PrincipalName | undefined, authorization: Authorization | undefined): number {
+    const { view, lastAt, length } = this;
+    if (principal !== this.principal || authorization !== this.authorization) {
+      this.principal = principal;
+      this.authorization = authorization;
+      this.lastAt = at;
+      this.length = writePrincipalTag(this.payload, at, principal, authorization) - at;
+      return at + this.length;
+    }
+    let i = 0;
+    for (; i + 4 <= length; i += 4) view.setInt32(at + i, view.getInt32(lastAt + i, true), true);
+    for (; i < length; i++) view.setUint8(at + i, view.getUint8(lastAt + i));
+    return at + length;
+  }
+}
+
 /** Returns the offset after the tag. */
-export function writePrincipalTag(
+function writePrincipalTag(
   into: Buffer,
   at: number,
   principal: PrincipalName | undefined,
@@ -71,14 +106,42 @@ function checkAuthorization(bytes: Buffer, at: number, end: number): void {
   checkUint(bytes, at + 2, 'the access revision');
 }
 
-/** Reads the authorization, if there is one, of a tag that passed `checkPrincipalTag`. */
-export function readAuthorization(bytes: Buffer, at: number): Authorization | undefined {
-  if (bytes[at] !== authorizedKind) return undefined;
-  return { accessRevision: readUint(bytes, at + 2), isRoot: bytes[at + 1] === 1 };
-}
+/** Reads the tags of one entry. A tag that repeats the previous one is not decoded again. */
+export class PrincipalTagReader {
+  /** The content of the last tag. */
+  principal: PrincipalName | undefined = undefined;
+  authorization: Authorization | undefined = undefined;
+  private readonly payload: Buffer;
+  /** Created for the second tag, so that an entry without tags does not pay for it. */
+  private view: DataView | undefined = undefined;
+  private lastAt = 0;
+  private length = 0;
 
-/** Reads the principal of a tag that passed `checkPrincipalTag`. */
-export function readPrincipalTag(bytes: Buffer, at: number, end: number): PrincipalName | undefined {
-  const nameAt = at + 1 + (bytes[at] === authorizedKind ? authorizationBytes : 0);
-  return nameAt === end ? undefined : readName(bytes, nameAt, end);
+  constructor(payload: Buffer) {
+    this.payload = payload;
+  }
+
+  /** The tag must have passed `checkPrincipalTag`. */
+  read(at: number, end: number): void {
+    if (end - at === this.length && this.isRepeatedAt(at)) return;
+    const { payload } = this;
+    const isAuthorized = payload[at] === authorizedKind;
+    const nameAt = at + 1 + (isAuthorized ? authorizationBytes : 0);
+    this.principal = nameAt === end ? undefined : readName(payload, nameAt, end);
+    this.authorization = isAuthorized
+      ? { accessRevision: readUint(payload, at + 2), isRoot: payload[at + 1] === 1 }
+      : undefined;
+    this.lastAt = at;
+    this.length = end - at;
+  }
+
+  private isRepeatedAt(at: number): boolean {
+    const { payload, lastAt, length } = this;
+    const view = (this.view ??= new DataView(payload.buffer, payload.byteOffset, payload.length));
+    let i = 0;
+    for (; i + 4 <= length; i += 4)
+      if (view.getInt32(at + i, true) !== view.getInt32(lastAt + i, true)) return false;
+    for (; i < length; i++) if (payload[at + i] !== payload[lastAt + i]) return false;
+    return true;
+  }
 }
