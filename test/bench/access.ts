@@ -1,9 +1,18 @@
 // npm run bench:run -- access: measures the cost of access control, on this machine.
 //
-//   npm run bench:run -- access [cost] [logins] [--roles 1000] [--pairs 11] [--seconds 0.5] [--logins 1000]
+//   npm run bench:run -- access [cost] [cpu] [logins] [--roles 1000] [--ops put,get] [--seconds 15]
+//                               [--slice 4096] [--control] [--logins 1000]
 //
-// cost: alternates runs of `--seconds` between a cluster without access control and one with `--roles` roles of
-// 100 grants. The clients use a token of a user that has every role. Target: under 3% of put and get throughput.
+// cost: one cluster has `--roles` roles of 100 grants. Access control is enabled and disabled in alternating slices
+// of `--slice` requests, for `--seconds` per operation. While it is enabled, the clients use the token of a user
+// that has every role. The baseline is the same cluster, with its roles, with access control disabled and anonymous
+// clients. Reports the median ratios of the rate and of the nodes' CPU time per request, with 95% confidence
+// intervals. Target: under 3% of put and get throughput.
+// cpu: runs only if it is named, and takes twice as long. The baseline is a cluster without any roles. Two such
+// clusters serve the same load simultaneously, and then one of them gets the roles. Reports how its CPU time
+// changes relative to the other's: `tables` with access control disabled (a larger heap, and code that is compiled
+// for both kinds of client), `total` with it enabled, and `checks` for the step between them.
+// With `--control`, cost and cpu never enable access control and cpu creates no roles, so each ratio should be 1.
 // logins: `--logins` HTTP clients log in at the leader at once, and retry as Retry-After says. Reports the p99 of
 // another client's sequential puts before and meanwhile. Target: at most twice its value.
 
@@ -12,25 +21,32 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { defined } from '../../src/base/assert.js';
 import { benchKey } from '../../src/cli/bench/keys.js';
-import { runLoad, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
-import { CpuMeter, type CpuUsage, type NodeProcess } from '../../src/cli/bench/processes.js';
+import { runLoad, type Workload } from '../../src/cli/bench/load.js';
 import { startTemporaryCluster } from '../../src/cli/bench/temporary-cluster.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { aWhile } from '../waiting.js';
 import type { LoginOptions, LoginStats } from './access-clients.js';
-import { median } from './ratios.js';
+import { divideEstimates, type Estimate } from './ratios.js';
+import { alternate, compareCpu, type Side, type SliceOptions } from './slices.js';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     roles: { type: 'string', default: '1000' },
-    pairs: { type: 'string', default: '11' },
-    seconds: { type: 'string', default: '0.5' },
+    ops: { type: 'string', default: 'put,get' },
+    seconds: { type: 'string', default: '15' },
+    slice: { type: 'string', default: '4096' },
+    control: { type: 'boolean', default: false },
     logins: { type: 'string', default: '1000' },
   },
 });
+const operations = values.ops.split(',').map((name): Workload['operation'] => {
+  if (name !== 'put' && name !== 'get') throw new Error(`--ops takes put and get, not ${name}`);
+  return name;
+});
 const runMs = Number(values.seconds) * 1_000;
+const warmUpMs = 5_000;
 const keys = 1_000;
 const timeoutMs = 30_000;
 const password = 'a password for the benchmark';
@@ -39,18 +55,29 @@ const puts: Workload = { operation: 'put', clients: 256, valueBytes: 256, distri
 // The nodes inherit this, which keeps a record for each role and login off the terminal.
 process.env['KVORUM_AUDIT_FILE'] = 'audit.log';
 
-interface Side {
-  readonly connections: readonly KvorumClient[];
-  readonly nodes: readonly NodeProcess[];
+interface Cluster {
+  readonly endpoints: readonly string[];
+  readonly pids: readonly number[];
 }
 
-type Run = LoadResult & CpuUsage;
+interface Users {
+  readonly admin: KvorumClient;
+  /** The connections of the user that has every role. */
+  readonly service: readonly KvorumClient[];
+}
 
 /** Cleanup functions for everything that the current part has started. */
 const closers: (() => unknown)[] = [];
 
-/** Enables access control, and returns a token of the user `service`. No two of its grants can be merged. */
-async function enableAccess(endpoints: readonly string[]): Promise<string> {
+async function openConnections({ endpoints }: Cluster, token?: string): Promise<KvorumClient[]> {
+  const connections = await Promise.all([1, 2, 3, 4].map(() => connect({ endpoints, token, timeoutMs })));
+  closers.push(() => Promise.all(connections.map((client) => client.close())));
+  return connections;
+}
+
+/** Creates the roles and users, and leaves access control disabled. No two grants can be merged. */
+async function createUsers(cluster: Cluster): Promise<Users> {
+  const { endpoints } = cluster;
   const setup = await connect({ endpoints, timeoutMs });
   const { access } = setup;
   const roles = Array.from({ length: Number(values.roles) }, (_, at) => `role-${at}`);
@@ -70,67 +97,93 @@ async function enableAccess(endpoints: readonly string[]): Promise<string> {
   await access.putUser({ name: 'service', roles, password });
   await access.putUser({ name: 'admin', roles: ['root'] });
   const { token } = await access.createToken('service');
-  await using admin = await connect({ endpoints, token: (await access.createToken('admin')).token });
+  const admin = await connect({ endpoints, token: (await access.createToken('admin')).token });
+  closers.push(() => admin.close());
   await setup.close();
-  await admin.access.enable();
-  return token;
+  return { admin, service: await openConnections(cluster, token) };
 }
 
-/** Starts three nodes and writes all keys. */
-async function startSide(hasAccess: boolean): Promise<Side> {
+/**
+ * Nodes remove their access marker file at the next heartbeat, which would slow down a measured slice. Revoking a
+ * token makes them do it immediately.
+ */
+async function disableAccess({ access }: KvorumClient): Promise<void> {
+  const [{ id }] = await Promise.all([access.createToken('admin'), access.disable()]);
+  await access.revokeToken(id);
+}
+
+/** Starts three nodes, connects anonymously and writes all keys. */
+async function startCluster(): Promise<Cluster & Side> {
   const own = await startTemporaryCluster({ nodes: 3, ops: [] });
   closers.push(() => own.end());
   const { endpoints, nodes } = own.cluster;
-  const token = hasAccess ? await enableAccess(endpoints) : undefined;
-  const connections = await Promise.all([1, 2, 3, 4].map(() => connect({ endpoints, token, timeoutMs })));
-  closers.push(() => Promise.all(connections.map((client) => client.close())));
+  const cluster = { endpoints, pids: nodes.map(({ id }) => defined(own.cluster.pid(id), 'a process id')) };
+  const connections = await openConnections(cluster);
   await runLoad(connections, puts, { keys, operationsMax: keys, durationMs: Infinity, timeoutMs });
-  return { connections, nodes: nodes.map(({ id }) => ({ id, pid: own.cluster.pid(id) ?? 0 })) };
+  return { ...cluster, connections };
 }
 
-async function load({ connections, nodes }: Side, workload: Workload, durationMs: number): Promise<Run> {
-  const meter = new CpuMeter(nodes);
-  const result = await runLoad(connections, workload, {
-    keys,
-    operationsMax: Infinity,
-    durationMs,
-    timeoutMs,
-  });
-  if (result.failed > 0) throw new Error(`${result.failed} requests failed: ${result.firstFailure}`);
-  return { ...result, ...meter.read(result.operations) };
+/** The cluster with access control disabled and anonymous clients, and with it enabled and the user's clients. */
+async function createSides(cluster: Cluster & Side): Promise<[disabled: Side, enabled: Side]> {
+  const { admin, service } = await createUsers(cluster);
+  const disabled = { ...cluster, prepare: () => disableAccess(admin) };
+  if (values.control) return [disabled, { ...disabled, connections: await openConnections(cluster) }];
+  return [disabled, { ...cluster, connections: service, prepare: () => admin.access.enable() }];
 }
 
-/** For the rate and the CPU time: the median without access control, then the median and quartiles of the ratios. */
-async function compare(off: Side, on: Side, workload: Workload): Promise<string[]> {
-  // Warm up the JIT.
-  for (const side of [off, on]) await load(side, workload, 4 * runMs);
-  const pairs: (readonly [off: Run, on: Run])[] = [];
-  for (let pair = 0; pair < Number(values.pairs); pair++) {
-    // A store's background work spills into the next run, so alternate which side goes first.
-    const isOffFirst = pair % 2 === 0;
-    const first = await load(isOffFirst ? off : on, workload, runMs);
-    const second = await load(isOffFirst ? on : off, workload, runMs);
-    pairs.push(isOffFirst ? [first, second] : [second, first]);
-  }
-  return (['operationsPerSecond', 'processorMicroseconds'] as const).flatMap((figure) => {
-    const ratios = pairs
-      .map(([without, withAccess]) => withAccess[figure] / without[figure])
-      .sort((a, b) => a - b);
-    const quartile = ratios.length >> 2;
-    return [
-      median(pairs.map(([without]) => without[figure])).toFixed(figure === 'operationsPerSecond' ? 0 : 2),
-      `${median(ratios).toFixed(3)}×`,
-      `${ratios[quartile]?.toFixed(2)}–${ratios.at(-1 - quartile)?.toFixed(2)}`,
-    ];
-  });
+function optionsOf(operation: Workload['operation'], durationMs: number): SliceOptions {
+  return { workload: { ...puts, operation }, keys, timeoutMs, sliceSize: Number(values.slice), durationMs };
+}
+
+function cellsOf({ value, low, high }: Estimate): string[] {
+  return [`${value.toFixed(3)}×`, `${low.toFixed(3)}–${high.toFixed(3)}`];
 }
 
 async function cost(): Promise<void> {
-  const [off, on] = [await startSide(false), await startSide(true)];
-  const rows = [['', 'per second', 'with access', 'quartiles', 'CPU µs', 'with access', 'quartiles']];
-  for (const operation of ['put', 'get'] as const)
-    rows.push([operation, ...(await compare(off, on, { ...puts, operation }))]);
-  console.log(alignColumns(rows, [1, 2, 3, 4, 5, 6]).join('\n'));
+  const sides = await createSides(await startCluster());
+  const rows = [['', 'rounds', 'per second', 'with access', '95%', 'CPU µs', 'with access', '95%']];
+  for (const operation of operations) {
+    await alternate(...sides, optionsOf(operation, warmUpMs));
+    const { rounds, baseline, rate, cpu } = await alternate(...sides, optionsOf(operation, runMs));
+    const rateCells = [baseline.perSecond.toFixed(0), ...cellsOf(rate)];
+    rows.push([
+      operation,
+      String(rounds),
+      ...rateCells,
+      baseline.cpuMicroseconds.toFixed(2),
+      ...cellsOf(cpu),
+    ]);
+  }
+  console.log(alignColumns(rows, [1, 2, 3, 4, 5, 6, 7]).join('\n'));
+}
+
+async function cpu(): Promise<void> {
+  const [reference, changed] = [await startCluster(), await startCluster()];
+  const measure = async (candidates: readonly Side[]): Promise<Estimate[][]> => {
+    const results: Estimate[][] = [];
+    for (const operation of operations) {
+      await compareCpu(reference, candidates, optionsOf(operation, warmUpMs));
+      results.push(
+        await compareCpu(reference, candidates, optionsOf(operation, (runMs * candidates.length) / 2)),
+      );
+    }
+    return results;
+  };
+  const before = await measure([changed]);
+  const after = await measure(values.control ? [changed, changed] : await createSides(changed));
+  const rows = operations.map((operation, at) => {
+    const plain = defined(before[at]?.[0], 'the ratio without roles');
+    const disabled = defined(after[at]?.[0], 'the ratio with access control disabled');
+    const enabled = defined(after[at]?.[1], 'the ratio with access control enabled');
+    const ratios = [
+      divideEstimates(disabled, plain),
+      divideEstimates(enabled, disabled),
+      divideEstimates(enabled, plain),
+    ];
+    return [operation, ...ratios.flatMap(cellsOf)];
+  });
+  const header = ['CPU time', 'tables', '95%', 'checks', '95%', 'total', '95%'];
+  console.log(alignColumns([header, ...rows], [1, 2, 3, 4, 5, 6]).join('\n'));
 }
 
 /** The p99 latency of sequential puts until `end` settles. */
@@ -148,8 +201,9 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
 }
 
 async function logins(): Promise<void> {
-  const side = await startSide(true);
-  const client = defined(side.connections[0], 'a client');
+  const { admin, service } = await createUsers(await startCluster());
+  await admin.access.enable();
+  const client = defined(service[0], 'a client');
   const { address } = defined(
     (await client.members.list()).find(({ isLeader }) => isLeader),
     'a leader',
@@ -162,8 +216,8 @@ async function logins(): Promise<void> {
       child.once('message', resolve).once('exit', () => reject(new Error('the login process has exited')));
     });
   await next();
-  await p99MsUntil(client, aWhile(6 * runMs));
-  const beforeMs = await p99MsUntil(client, aWhile(10 * runMs));
+  await p99MsUntil(client, aWhile(3_000));
+  const beforeMs = await p99MsUntil(client, aWhile(5_000));
   child.send('go');
   const done = next() as Promise<LoginStats>;
   const duringMs = await p99MsUntil(client, done);
@@ -174,10 +228,10 @@ async function logins(): Promise<void> {
   );
 }
 
-const parts = new Map(Object.entries({ cost, logins }));
-for (const name of positionals.length > 0 ? positionals : parts.keys()) {
+const parts = new Map(Object.entries({ cost, cpu, logins }));
+for (const name of positionals.length > 0 ? positionals : ['cost', 'logins']) {
   const part = parts.get(name);
-  if (part === undefined) throw new Error(`there is no part ${name}, only cost and logins`);
+  if (part === undefined) throw new Error(`there is no part ${name}, only cost, cpu and logins`);
   try {
     await part();
   } finally {

@@ -2,7 +2,14 @@
 
 import { expect, test } from 'vitest';
 import { drawRatios } from './plot.js';
-import { compareWithBaseline, rowOf, type Pair } from './ratios.js';
+import {
+  compareWithBaseline,
+  divideEstimates,
+  estimateMedian,
+  estimateRatioOfSums,
+  rowOf,
+  type Pair,
+} from './ratios.js';
 import type { Stats } from './systems.js';
 
 function stats(operationsPerSecond: number): Stats {
@@ -37,4 +44,30 @@ test('a change is compared with the baseline runs around it, and the baseline wi
   const { ratios, own } = compareWithBaseline([10, 20, 40], [16.5, 33]);
   expect(ratios).toEqual([1.1, 1.1]);
   expect(own).toEqual([2, 2]);
+});
+
+test('the interval of the median of 100 samples spans the ranks 40 to 61', () => {
+  const samples = Array.from({ length: 100 }, (_, at) => 100 - at);
+  expect(estimateMedian(samples)).toEqual({ value: 50.5, low: 40, high: 61 });
+});
+
+test('a ratio of sums weighs pairs by their size, and its interval follows their scatter', () => {
+  // The residuals are -1 and 1, so the standard error is 2 / 4.
+  const { value, low, high } = estimateRatioOfSums([
+    [1, 1],
+    [3, 7],
+  ]);
+  expect([value, low, high]).toEqual([2, 2 - 1.96 / 2, 2 + 1.96 / 2]);
+});
+
+test('errors of 3% and 4% give a quotient an error of 5%', () => {
+  const around = (value: number, error: number) => ({
+    value,
+    low: value / Math.exp(error),
+    high: value * Math.exp(error),
+  });
+  const { value, low, high } = divideEstimates(around(6, 0.03), around(3, 0.04));
+  expect(value).toBe(2);
+  expect(low).toBeCloseTo(around(2, 0.05).low, 6);
+  expect(high).toBeCloseTo(around(2, 0.05).high, 6);
 });

@@ -83,3 +83,48 @@ export function median(values: readonly number[]): number {
   const upper = sorted[middle] ?? NaN;
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? NaN) + upper) / 2;
 }
+
+/** A value with its 95% confidence interval. */
+export interface Estimate {
+  readonly value: number;
+  readonly low: number;
+  readonly high: number;
+}
+
+/** The 97.5th percentile of the standard normal distribution. */
+const z95 = 1.96;
+
+/** The median of independent samples. The interval comes from their ranks, so it assumes no distribution. */
+export function estimateMedian(samples: readonly number[]): Estimate {
+  const sorted = [...samples].sort((a, b) => a - b);
+  const outside = Math.max(0, Math.round((sorted.length - z95 * Math.sqrt(sorted.length)) / 2) - 1);
+  return { value: median(sorted), low: sorted[outside] ?? NaN, high: sorted.at(-1 - outside) ?? NaN };
+}
+
+/**
+ * The sum of the second elements divided by the sum of the first. Unlike a median, it includes rare costs such as
+ * a full garbage collection. The interval comes from the delta method, and needs about 20 pairs or more.
+ */
+export function estimateRatioOfSums(
+  pairs: readonly (readonly [divisor: number, dividend: number])[],
+): Estimate {
+  const sum = (term: (divisor: number, dividend: number) => number): number =>
+    pairs.reduce((total, pair) => total + term(...pair), 0);
+  const divisors = sum((divisor) => divisor);
+  const value = sum((_, dividend) => dividend) / divisors;
+  const squares = sum((divisor, dividend) => (dividend - value * divisor) ** 2);
+  const error = (z95 * Math.sqrt((squares * pairs.length) / (pairs.length - 1))) / divisors;
+  return { value, low: value - error, high: value + error };
+}
+
+/** The quotient of two independent estimates. Their relative errors add in quadrature. */
+export function divideEstimates(dividend: Estimate, divisor: Estimate): Estimate {
+  const value = dividend.value / divisor.value;
+  const error = (one: number, other: number): number =>
+    Math.exp(Math.hypot(Math.log(one / dividend.value), Math.log(other / divisor.value)));
+  return {
+    value,
+    low: value / error(dividend.low, divisor.high),
+    high: value * error(dividend.high, divisor.low),
+  };
+}
