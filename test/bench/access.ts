@@ -12,6 +12,7 @@
 // clusters serve the same load simultaneously, and then one of them gets the roles. Reports how its CPU time
 // changes relative to the other's: `tables` with access control disabled (a larger heap, and code that is compiled
 // for both kinds of client), `total` with it enabled, and `checks` for the step between them.
+// An interval narrows with the square root of `--seconds`. On a busy machine, ±1.5% takes many minutes.
 // With `--control`, cost and cpu never enable access control and cpu creates no roles, so each ratio should be 1.
 // logins: `--logins` HTTP clients log in at the leader at once, and retry as Retry-After says. Reports the p99 of
 // another client's sequential puts before and meanwhile. Target: at most twice its value.
