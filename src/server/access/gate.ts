@@ -7,8 +7,8 @@ import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
-import type { AccessChecks, AccessQuery, AccessQueryResponse, AllowedWrite } from '../api/access-checks.js';
-import { errorResponse, type Caller, type Principal } from '../api/caller.js';
+import type { AccessChecks, AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
+import { errorResponse, loggedNameOf, type Caller, type Principal } from '../api/caller.js';
 import type { RequestFrame, StreamOpening } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
@@ -30,7 +30,7 @@ export interface AccessGateOptions extends AuthorizerOptions, ConfirmationsOptio
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
   isLaggingLeader(): boolean;
   /** Passes an allowed request to the services. */
-  serve(caller: Caller, frame: RequestFrame, write: AllowedWrite | undefined): void;
+  serve(caller: Caller, frame: RequestFrame, command: ClientCommand | undefined): void;
 }
 
 /** The key that clients read to find a leader when they connect. */
@@ -192,7 +192,7 @@ export class AccessGate implements AccessChecks {
     let command: ClientCommand | undefined;
     let rights: Rights;
     try {
-      command = frame.kind === 'write' ? decodeClientCommand(frame.command) : undefined;
+      command = frame.kind === 'write' ? this.decodeWrite(caller.principal, frame.command) : undefined;
       rights = rightsOf(command ?? frame);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
@@ -203,8 +203,7 @@ export class AccessGate implements AccessChecks {
       this.confirmFirst(caller, frame);
     } else if (refusal === undefined) {
       authorizer.decided(caller, rights, undefined);
-      const write = command && { command, authorization: authorizer.stampOf(caller.principal) };
-      this.options.serve(caller, frame, write);
+      this.options.serve(caller, frame, command);
     } else if (refusal.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
       // A client without the right to the probe key must still be able to connect. The empty key is read
       // instead: it never exists, so the response is "absent".
@@ -212,6 +211,16 @@ export class AccessGate implements AccessChecks {
     } else {
       this.deny(caller, frame, rights, refusal);
     }
+  }
+
+  /**
+   * Decodes a write together with the stamp that it carries if it is allowed, which saves a copy of each command.
+   * The result must be checked against the same table, and dropped if it is refused.
+   */
+  private decodeWrite(principal: Principal, bytes: Uint8Array): ClientCommand {
+    const authorization = this.authorizer.stampOf(principal);
+    if (authorization === undefined) return decodeClientCommand(bytes);
+    return decodeClientCommand(bytes, loggedNameOf(principal), authorization);
   }
 
   /**

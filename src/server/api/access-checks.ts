@@ -2,18 +2,12 @@
 // has already authorized each request that the services see, so these checks cover only what can change
 // afterwards.
 
-import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
+import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
 import type { AccessExplanation, AccessPage, IdentityResponse } from '../../wire/clients/responses.js';
 import type { Caller, Principal } from './caller.js';
 import type { RequestFrame } from './dispatcher.js';
-
-/** A write that access control has decoded and allowed. */
-export interface AllowedWrite {
-  readonly command: ClientCommand;
-  readonly authorization: Authorization | undefined;
-}
 
 export type AccessQuery = ListAccessRequest | ExplainAccessRequest | WhoamiRequest;
 export type AccessQueryResponse = AccessPage | AccessExplanation | IdentityResponse;

@@ -30,6 +30,11 @@ export function principalOf(identity: Identity | undefined): Principal {
   return identity === undefined ? anonymous : { name: uriOf(identity) };
 }
 
+/** The name that the log records for the principal's commands. Anonymous commands have none. */
+export function loggedNameOf(principal: Principal): Principal['name'] | undefined {
+  return principal === anonymous ? undefined : principal.name;
+}
+
 /** The anonymous principal is recognized by its object identity, so a copy of it must be replaced by the original. */
 export function canonicalPrincipal(principal: Principal): Principal {
   return principal.name === anonymous.name && principal.tokenId === undefined ? anonymous : principal;

@@ -4,29 +4,19 @@
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import {
-  clientCommand,
-  type Authorization,
-  type ClientCommand,
-  type CommandResult,
-  type EntryTimes,
-} from '../../kv/commands.js';
+import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { principalTagBytes } from '../../wire/commands/principal.js';
 import { entryLimits } from '../../wire/limits.js';
-import { anonymous, type Caller } from './caller.js';
+import { loggedNameOf, type Caller } from './caller.js';
 
 /** A validated write, both encoded (for the log) and decoded (for this node's own apply). */
 export interface PendingWrite {
   readonly caller: Caller;
   readonly requestId: number;
   readonly bytes: Uint8Array;
+  /** If access control authorized the write, this has its principal and its authorization, which are logged. */
   readonly command: ClientCommand;
-  /**
-   * If access control allowed the write: the access revision at which it did, and whether the user is root.
-   * It is logged with the command.
-   */
-  readonly authorization?: Authorization | undefined;
 }
 
 /** The writes of one entry. */
@@ -116,7 +106,7 @@ export class Proposals {
         isAuthorized || writes.some(hasPrincipal)
           ? writes.map((write) => write.command.principal)
           : undefined,
-        isAuthorized ? writes.map((write) => write.authorization) : undefined,
+        isAuthorized ? writes.map((write) => write.command.authorization) : undefined,
       );
       batches.push({ payload, times, writes });
       writes = [];
@@ -127,7 +117,8 @@ export class Proposals {
     let takenBytes = 0;
     for (const queued of this.queued) {
       const write = logsPrincipals ? withPrincipal(queued) : queued;
-      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal, write.authorization);
+      const writeBytes =
+        write.bytes.length + principalTagBytes(write.command.principal, write.command.authorization);
       takenBytes += writeBytes;
       if (taken > 0 && takenBytes > proposalBytesMax) break;
       taken++;
@@ -205,20 +196,19 @@ export class Proposals {
 }
 
 /**
- * Attaches the caller's principal and the authorization, so that the command equals what other members decode
- * from the log. A write with neither is unchanged.
+ * Attaches the caller's principal, so that the command equals what other members decode from the log. An
+ * authorized command has it already, and an anonymous one has none.
  */
 function withPrincipal(write: PendingWrite): PendingWrite {
-  const { caller, requestId, bytes, command, authorization } = write;
-  const { session, operation, guard } = command;
-  const principal = caller.principal === anonymous ? undefined : caller.principal.name;
-  if (principal === undefined && authorization === undefined) return write;
-  const attributed = clientCommand(session, operation, guard, principal, authorization);
-  return { caller, requestId, bytes, command: attributed, authorization };
+  const { caller, requestId, bytes, command } = write;
+  const { session, operation, guard, authorization } = command;
+  const principal = loggedNameOf(caller.principal);
+  if (principal === undefined || authorization !== undefined) return write;
+  return { caller, requestId, bytes, command: clientCommand(session, operation, guard, principal) };
 }
 
-function hasAuthorization({ authorization }: PendingWrite): boolean {
-  return authorization !== undefined;
+function hasAuthorization({ command }: PendingWrite): boolean {
+  return command.authorization !== undefined;
 }
 
 function hasPrincipal({ command }: PendingWrite): boolean {

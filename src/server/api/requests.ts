@@ -35,7 +35,7 @@ import type {
   RaiseFormatRequest,
   WriteRequest,
 } from '../../wire/clients/requests.js';
-import type { AccessChecks, AllowedWrite } from './access-checks.js';
+import type { AccessChecks } from './access-checks.js';
 import { accessChangeError } from './access-errors.js';
 import { errorResponse, isStorageFailure, type ResponseFrame, type Caller } from './caller.js';
 import type { RequestFrame } from './dispatcher.js';
@@ -99,8 +99,8 @@ export class Requests {
     this.options = options;
   }
 
-  /** `allowed` is given for a write that access control has decoded. */
-  receive(caller: Caller, frame: RequestFrame, allowed?: AllowedWrite): void {
+  /** `allowed` is the command of a write that access control has decoded and allowed. */
+  receive(caller: Caller, frame: RequestFrame, allowed?: ClientCommand): void {
     switch (frame.kind) {
       case 'write':
         this.receiveWrite(caller, frame, allowed);
@@ -199,9 +199,9 @@ export class Requests {
     this.options.raiseFormat(caller, frame);
   }
 
-  private receiveWrite(caller: Caller, frame: WriteRequest, allowed: AllowedWrite | undefined): void {
+  private receiveWrite(caller: Caller, frame: WriteRequest, allowed: ClientCommand | undefined): void {
     try {
-      const command = allowed?.command ?? decodeClientCommand(frame.command);
+      const command = allowed ?? decodeClientCommand(frame.command);
       checkNoDuplicateWrites(command.operation);
       const rejection = this.options.checkWrite(command, caller);
       if (rejection !== undefined) throw rejection;
@@ -210,13 +210,7 @@ export class Requests {
         this.options.sessionLimiter.claim(caller, session.sessionId);
       const first = !this.options.proposals.hasQueued;
       if (
-        !this.options.proposals.add({
-          caller,
-          requestId: frame.requestId,
-          bytes: frame.command,
-          command,
-          authorization: allowed?.authorization,
-        })
+        !this.options.proposals.add({ caller, requestId: frame.requestId, bytes: frame.command, command })
       ) {
         throw new KvorumError(
           'OVERLOADED',
@@ -321,7 +315,7 @@ export class Requests {
    * Returns `undefined` if the step results are too large to read inline. The response is then sent later.
    */
   private transactionResponse(
-    { caller, requestId, command, authorization }: PendingWrite,
+    { caller, requestId, command }: PendingWrite,
     result: CommandResult,
   ): ResponseFrame | undefined {
     let isReturned = false;
@@ -332,7 +326,7 @@ export class Requests {
       { caller, requestId },
       operation,
       outcome,
-      authorization?.isRoot === false,
+      command.authorization?.isRoot === false,
       (error, response) => {
         let given = response;
         if (error !== undefined) {

@@ -174,9 +174,13 @@ function operationOffset(guard: Guard | undefined): number {
  * or value; `INVALID_ARGUMENT` for an empty key or an unknown condition; and `PROTOCOL` for anything
  * malformed. For bytes from a client, only a command of kind `client` may be used.
  */
-export function decodeCommand(bytes: Uint8Array): Command {
+export function decodeCommand(
+  bytes: Uint8Array,
+  principal?: PrincipalName,
+  authorization?: Authorization,
+): Command {
   if (bytes.length > commandBytesMax) throw tooLarge('command', bytes.length, commandBytesMax);
-  return readCommand(asBuffer(bytes), 0, bytes.length);
+  return readCommand(asBuffer(bytes), 0, bytes.length, principal, authorization);
 }
 
 /**
@@ -208,8 +212,12 @@ export function readCommand(
 }
 
 /** Like `decodeCommand`, for bytes from a client. Rejects leader-only commands with `PROTOCOL`. */
-export function decodeClientCommand(bytes: Uint8Array): ClientCommand {
-  const command = decodeCommand(bytes);
+export function decodeClientCommand(
+  bytes: Uint8Array,
+  principal?: PrincipalName,
+  authorization?: Authorization,
+): ClientCommand {
+  const command = decodeCommand(bytes, principal, authorization);
   if (command.kind === 'client') return command;
   throw new KvorumError('PROTOCOL', `a client must not send the command ${command.kind}`);
 }
