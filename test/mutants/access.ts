@@ -60,6 +60,7 @@ const tests = {
     'server/requests',
     'a put without a condition that repeats the sequence of a conflict learns nothing of its key',
   ],
+  tags: ['wire/entry-codec', 'round trip with tags that repeat or differ in a single byte'],
 } as const;
 
 type Row = readonly [name: string, test: keyof typeof tests, file: string, find: string, replace: string];
@@ -332,6 +333,14 @@ const rows: readonly Row[] = [
     '',
   ],
   ['a key after its interval is allowed', 'model', 'kv/access/intervals.ts', 'key < end', 'key <= end'],
+  [
+    'a command inherits the previous principal tag',
+    'tags',
+    'wire/commands/principal.ts',
+    ' && this.isRepeatedAt(at)',
+    '',
+  ],
+  ['an authorized write loses its principal', 'login', gate, 'loggedNameOf(principal)', 'undefined'],
 ];
 
 export const accessMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({
