@@ -41,4 +41,5 @@ export default tseslint.config(
     languageOptions: { parserOptions: { project: ['./src/console/tsconfig.json'] } },
   },
   { files: ['src/cli/**/*.ts'], rules: { 'no-console': 'off' } },
+  { files: ['bin/*.js'], rules: { '@typescript-eslint/no-require-imports': 'off' } },
 );

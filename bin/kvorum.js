@@ -1,30 +1,52 @@
 #!/usr/bin/env node
-// The `kvorum` executable. It loads the CLI from dist, which `npm run build` (run by `npm ci`) compiles from
-// src.
+// The `kvorum` executable. It runs the CLI from the bundles in dist/bundle (see scripts/build-cli.js), or else
+// from the modules in dist. `npm run build` (run by `npm ci`) writes both. This directory is CommonJS, which
+// spares every command the startup of Node's ES module loader.
 
-import { existsSync } from 'node:fs';
-import { constants } from 'node:os';
+'use strict';
+
+const { existsSync, statSync } = require('node:fs');
+const { join } = require('node:path');
 
 // PID 1 in a container has no default signal actions, so `docker stop` and Ctrl-C would be ignored. Restore
-// the usual immediate exit, unless a command has its own handler. This runs before the slow import below.
+// the usual immediate exit, unless a command has its own handler. This runs before the CLI is loaded.
 if (process.pid === 1) {
+  const { signals } = require('node:os').constants;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']) {
     process.on(signal, () => {
-      if (process.listenerCount(signal) === 1) process.exit(128 + constants.signals[signal]);
+      if (process.listenerCount(signal) === 1) process.exit(128 + signals[signal]);
     });
   }
 }
 
-const main = new URL('../dist/cli/main.js', import.meta.url);
+const root = join(__dirname, '..');
+const main = join(root, 'dist/cli/main.js');
+const argv = process.argv.slice(2);
+const isKeyCommand = ['put', 'get', 'delete', 'range', 'count'].includes(argv[0]);
+const bundle = join(root, 'dist/bundle', isKeyCommand ? 'keys.cjs' : 'all.cjs');
 
 if (existsSync(main)) {
-  const { run } = await import(main.href).catch(exitWithMessage);
-  await run(process.argv.slice(2));
+  load().then(({ run }) => run(argv), exitWithMessage);
 } else {
   process.stderr.write(
     'kvorum: not built yet, dist is missing: run `npm run build` in the package directory\n',
   );
   process.exitCode = 1;
+}
+
+async function load() {
+  if (!isBundleUsable()) return import('../dist/cli/main.js');
+  // A node writes only to its data directory, and printing the help compiles too little to be worth caching.
+  const isCached = argv[0] !== 'start' && !argv.includes('--help') && !argv.includes('-h');
+  return isCached ? require('./code-cache.js').requireCached(bundle, argv[0]) : require(bundle);
+}
+
+function isBundleUsable() {
+  // Other runtimes replace ws and parts of Node with their own code, which an inlined ws would bypass.
+  if (process.versions.bun !== undefined || process.versions.deno !== undefined) return false;
+  if (!existsSync(bundle)) return false;
+  // In a clone, tsc may have run without the bundler. In an installed package, file times mean nothing.
+  return !existsSync(join(root, 'src')) || statSync(bundle).mtimeMs >= statSync(main).mtimeMs;
 }
 
 /** Reports a failure to load modules under a very low limit on open files. */

@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { isBuiltin } from 'node:module';
 import { tmpdir } from 'node:os';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -113,7 +114,9 @@ describe('the packed file', () => {
     expect(files).toEqual(expect.arrayContaining(consoleFiles.map((name) => `dist/console/${name}`)));
     const deployment = filesOf(join(root, 'deploy')).map((path) => relative(root, path));
     expect(files).toEqual(expect.arrayContaining(deployment));
-    const others = ['LICENSE', 'README.md', 'bin/kvorum.js', 'cluster.example.json', 'package.json'];
+    const command = ['bin/kvorum.js', 'bin/code-cache.js', 'bin/package.json'];
+    const bundles = ['keys.cjs', 'all.cjs', 'licenses.txt'].map((name) => `dist/bundle/${name}`);
+    const others = ['LICENSE', 'README.md', ...command, ...bundles, 'cluster.example.json', 'package.json'];
     const isBuiltOrExample = (path: string): boolean =>
       /^dist\/.*(\.js|\.d\.ts)$|^(deploy|dist\/console|examples|docs\/images)\//.test(path);
     const rest = (paths: string[]): Set<string> => new Set(paths.filter((path) => !isBuiltOrExample(path)));
@@ -165,6 +168,19 @@ describe('an installed package', () => {
         .map(nameOf),
     );
     expect([...names].sort()).toEqual(Object.keys(manifest.dependencies).sort());
+  });
+
+  test('has the licence of each package in its bundles, and requires no undeclared one', () => {
+    const read = (name: string): string => readFileSync(join(installed, 'dist/bundle', name), 'utf8');
+    const namesIn = (text: string, pattern: RegExp): string[] =>
+      [...new Set([...text.matchAll(pattern)].map(([, name = '']) => nameOf(name)))].sort();
+    const code = read('keys.cjs') + read('all.cjs');
+    const inlined = namesIn(code, /^\s*\/\/ .*node_modules\/(.+)$/gm);
+    expect(inlined).toEqual(expect.arrayContaining(['commander', 'ws']));
+    expect(namesIn(read('licenses.txt'), /^## (\S+) \d\S* \(/gm)).toEqual(expect.arrayContaining(inlined));
+    const required = namesIn(code, /\b(?:require|import)\("(.+?)"\)/g).filter((name) => !isBuiltin(name));
+    // msgpackr works without its optional addon.
+    expect(required).toEqual(['@bufbuild/protobuf', 'level', 'msgpackr-extract']);
   });
 
   test('loads no server-only dependency for a client', () => {

@@ -26,7 +26,8 @@ export class MutantBuilds {
     writeFileSync(join(this.directory, 'package.json'), '{ "type": "module" }\n');
     cpSync(join(root, 'dist'), this.original, {
       recursive: true,
-      filter: (path) => !/\.(map|d\.ts)$/.test(path),
+      // Mutants patch the modules, so the CLI's bundles would be unmutated code.
+      filter: (path) => !/\.(map|d\.ts|cjs)$/.test(path),
     });
   }
 
