@@ -1,19 +1,20 @@
 // npm run bench:run -- cli-start: the time of `kvorum get` from start to exit, against a running cluster of
 // three nodes, as a multiple of `node -e 0`. The two commands alternate, and the result is the median of the
-// ratios of all pairs. Both run without NODE_* variables: NODE_EXTRA_CA_CERTS, for example, makes every Node
-// process parse certificates at startup, which would flatter the ratio.
+// ratios of all pairs. It is measured with the CLI's code cache, and without it, as in a read-only container.
+// NODE_EXTRA_CA_CERTS makes every Node process parse certificates at startup, which flatters the ratio. If the
+// variable is set, it gets a row of its own; the other rows have no NODE_* variables.
 //
-//   npm run bench:run -- cli-start [--runs 40]
+//   npm run bench:run -- cli-start [--runs 30]
 
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/cli/bench/report.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { cleanUpAll, commandPath, startCluster, steadyLeader } from '../e2e/processes.js';
+import { cleanUpAll, commandPath, startCluster, steadyLeader, temporaryDirectory } from '../e2e/processes.js';
 import { median } from './ratios.js';
 
-const { values } = parseArgs({ options: { runs: { type: 'string', default: '40' } } });
+const { values } = parseArgs({ options: { runs: { type: 'string', default: '30' } } });
 const runs = integerParser(1, 10_000)(values.runs);
 const inherited = Object.entries(process.env).filter(([name]) => !/^(NODE|KVORUM)_/.test(name));
 
@@ -26,31 +27,36 @@ function durationMs(args: readonly string[], env: NodeJS.ProcessEnv, expected: s
   return elapsedMs;
 }
 
-function rowOf(name: string, samples: readonly number[], digits: number): string[] {
-  const figures = [median(samples), Math.min(...samples), Math.max(...samples)];
-  return [name, ...figures.map((figure) => figure.toFixed(digits))];
+function measure(name: string, env: NodeJS.ProcessEnv): string[] {
+  const get = (): number => durationMs([commandPath, 'get', 'greeting'], env, 'hello');
+  // The first run writes the code cache.
+  get();
+  const pairs = Array.from({ length: runs }, () => ({
+    nodeMs: durationMs(['-e', '0'], env, ''),
+    getMs: get(),
+  }));
+  return [
+    name,
+    median(pairs.map(({ nodeMs }) => nodeMs)).toFixed(1),
+    median(pairs.map(({ getMs }) => getMs)).toFixed(1),
+    median(pairs.map(({ nodeMs, getMs }) => getMs / nodeMs)).toFixed(2),
+  ];
 }
 
 try {
   const { client, environment } = await startCluster(steadyLeader);
   await client.put('greeting', 'hello');
   await client.close();
-  const env = { ...Object.fromEntries(inherited), ...environment };
-  const pairs = Array.from({ length: runs }, () => ({
-    nodeMs: durationMs(['-e', '0'], env, ''),
-    getMs: durationMs([commandPath, 'get', 'greeting'], env, 'hello'),
-  }));
+  const env = { ...Object.fromEntries(inherited), ...environment, XDG_CACHE_HOME: temporaryDirectory() };
   const { processor, cores, node } = describeMachine();
-  console.log(`${processor}, ${cores} cores, Node ${node}, ${runs} runs`);
-  const nodeTimes = pairs.map(({ nodeMs }) => nodeMs);
-  const getTimes = pairs.map(({ getMs }) => getMs);
-  const ratios = pairs.map(({ nodeMs, getMs }) => getMs / nodeMs);
+  console.log(`${processor}, ${cores} cores, Node ${node}, medians of ${runs} runs`);
   const rows = [
-    ['', 'median', 'min', 'max'],
-    rowOf('node -e 0, ms', nodeTimes, 1),
-    rowOf('kvorum get, ms', getTimes, 1),
-    rowOf('ratio', ratios, 2),
+    ['', 'node -e 0, ms', 'kvorum get, ms', 'ratio'],
+    measure('default', env),
+    measure('without the code cache', { ...env, NODE_DISABLE_COMPILE_CACHE: '1' }),
   ];
+  const { NODE_EXTRA_CA_CERTS } = process.env;
+  if (NODE_EXTRA_CA_CERTS) rows.push(measure('with NODE_EXTRA_CA_CERTS', { ...env, NODE_EXTRA_CA_CERTS }));
   console.log(alignColumns(rows, [1, 2, 3]).join('\n'));
 } finally {
   await cleanUpAll();
