@@ -1,6 +1,6 @@
-// Generates the ids of events and tasks, and hashes (fingerprints) of their inputs. An id is random, except
-// in a handler's transaction. There it is derived from the handler's id and a counter, so that a retried
-// handler generates the same ids.
+// Generates the ids of events and tasks, and hashes (fingerprints) of their inputs. An id is a timestamp
+// and 80 random bits, except in a handler's transaction. There it is derived from the handler's id and a
+// counter, so that a retried handler generates the same ids.
 
 import { createHash } from 'node:crypto';
 import { toHex } from '../../base/bytes.js';
@@ -18,20 +18,40 @@ export function deriveIdsFrom(tx: TransactionScope, parentId: string): void {
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
   const source = tx === undefined ? undefined : sources.get(tx);
-  return source === undefined ? randomId(kv.clock) : digest(`${source.parentId}\0${source.count++}`);
+  return source === undefined ? timeOrderedId(kv.clock) : digest(`${source.parentId}\0${source.count++}`);
 }
 
-/** Ids are drawn in bulk, because each call for random bytes has a fixed cost of several microseconds. */
-const spareIds = new WeakMap<Kvorum['clock'], string[]>();
-const idsPerDraw = 64;
+/** Returns 32 random hexadecimal digits, for ids that are created rarely. */
+export function randomId(clock: Kvorum['clock']): string {
+  return toHex(clock.randomBytes(16));
+}
 
-function randomId(clock: Kvorum['clock']): string {
-  const spare = spareIds.get(clock)?.pop();
+const timeDigits = 12;
+const randomDigits = 20;
+
+/**
+ * Starts with the time, like a ULID, so that new keys are neighbours in the store. Fully random keys make
+ * LevelDB rewrite all of its tables again and again, which gets slower as they grow. Correctness does not
+ * depend on the order.
+ */
+function timeOrderedId(clock: Kvorum['clock']): string {
+  const timeMs = Math.max(0, Math.floor(clock.wallMs()));
+  return timeMs.toString(16).padStart(timeDigits, '0') + randomSuffix(clock);
+}
+
+/** Suffixes are drawn in bulk, because each call for random bytes costs several microseconds. */
+const spareSuffixes = new WeakMap<Kvorum['clock'], string[]>();
+const suffixesPerDraw = 64;
+
+function randomSuffix(clock: Kvorum['clock']): string {
+  const spare = spareSuffixes.get(clock)?.pop();
   if (spare !== undefined) return spare;
-  const digits = toHex(clock.randomBytes(16 * idsPerDraw));
-  const rest = Array.from({ length: idsPerDraw - 1 }, (_, at) => digits.slice(32 * at, 32 * (at + 1)));
-  spareIds.set(clock, rest);
-  return digits.slice(-32);
+  const digits = toHex(clock.randomBytes((randomDigits / 2) * suffixesPerDraw));
+  const rest = Array.from({ length: suffixesPerDraw - 1 }, (_, at) =>
+    digits.slice(randomDigits * at, randomDigits * (at + 1)),
+  );
+  spareSuffixes.set(clock, rest);
+  return digits.slice(-randomDigits);
 }
 
 /** A hash of a value that does not depend on the order of its fields. Throws INVALID_ARGUMENT. */

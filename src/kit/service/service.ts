@@ -6,7 +6,7 @@ import { invalid, ttlOf } from '../../client/arguments.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import { errorRecordOf } from '../common/errors.js';
-import { newId } from '../common/ids.js';
+import { randomId } from '../common/ids.js';
 import { OpenDiscovery } from './discovery.js';
 import { OpenRegistration } from './registration.js';
 import type { InstanceDescription, Service } from './types.js';
@@ -37,7 +37,7 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
       const { healthy, ttlMs = ttlMsDefault, ...call } = given;
       if (healthy !== undefined) checkFunction(healthy, 'healthy');
       const value = encodeInstance(instance, ttlOf(ttlMs));
-      const id = newId(kv);
+      const id = randomId(kv.clock);
       const registration = new OpenRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
       await registration.start(call);
       return registration;

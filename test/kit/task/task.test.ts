@@ -38,6 +38,21 @@ describe('a task', () => {
     expect(await f.jobs.handle('c').status()).toBeUndefined();
   });
 
+  test('gets a unique id that sorts by the time of its start', async () => {
+    await using f = await setUp();
+    const ids = [];
+    for (let count = 0; count < 10; count++) {
+      ids.push((await f.jobs.start('x')).id);
+      await f.kv.clock.sleep(2);
+    }
+    expect(ids).toEqual(ids.toSorted());
+    // More than one draw of random bytes, all in the same millisecond.
+    const together = await Promise.all(Array.from({ length: 150 }, () => f.jobs.start('x')));
+    ids.push(...together.map(({ id }) => id));
+    expect(new Set(ids).size).toBe(160);
+    for (const id of ids) expect(id).toMatch(/^[0-9a-f]{32}$/);
+  });
+
   test('can be awaited before it is started, and the wait can time out', async () => {
     await using f = await setUp();
     f.jobs.work((input) => input.length);
