@@ -30,6 +30,7 @@ export function checkOut(commit: string): string {
 export interface Build {
   readonly open: System['open'];
   readonly processes: readonly NodeProcess[];
+  readonly endpoints: string[];
   readonly client: library.KvorumClient;
 }
 
@@ -63,5 +64,5 @@ export async function startBuild(build: string): Promise<Build> {
   for (const client of connections) onCleanup(() => client.close());
   const client = defined(connections[0], 'the first connection');
   await until(() => client.put('ready', ''), `the cluster of ${build} to serve`);
-  return { open: loadedFromHere(connections, processes), processes, client };
+  return { open: loadedFromHere(connections, processes), processes, endpoints: options.endpoints, client };
 }

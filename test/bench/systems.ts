@@ -1,13 +1,13 @@
 // Three-process systems for `npm run bench:run -- peers`: kvorum, and etcd with a native load generator.
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runLoad, type LoadClient, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
 import { CpuMeter, type NodeProcess, type CpuUsage } from '../../src/cli/bench/processes.js';
 import { connectTo, onCleanup, startCluster, temporaryDirectory } from '../e2e/processes.js';
+import { cpuSteal } from './machine.js';
 
 export interface Stats extends Pick<
   LoadResult,
@@ -111,9 +111,16 @@ export function openEtcdLoad(
   keys: number,
   flags: readonly string[] = [],
 ): Load {
-  const child = spawn(etcd, ['load', ...etcdFlags(workload, keys), ...flags], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
+  return openLoadProcess(processes, etcd, ['load', ...etcdFlags(workload, keys), ...flags]);
+}
+
+/** Starts a load generator that reads the limits of each run from stdin, and prints its results as JSON. */
+export function openLoadProcess(
+  processes: readonly NodeProcess[],
+  program: string,
+  parts: readonly string[],
+): Load {
+  const child = spawn(program, parts, { stdio: ['pipe', 'pipe', 'inherit'] });
   onCleanup(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return {
@@ -121,7 +128,7 @@ export function openEtcdLoad(
       const meter = new CpuMeter(processes);
       child.stdin.write(`${operationsMax} ${seconds}\n`);
       const line = await lines.next();
-      if (line.done === true) throw new Error(`${etcd} load ended before its time`);
+      if (line.done === true) throw new Error(`the load generator ${program} exited during a run`);
       const { loadProcessorMicroseconds, ...stats } = JSON.parse(line.value) as Stats & {
         loadProcessorMicroseconds: number;
       };
@@ -154,21 +161,12 @@ const triesMax = 3;
 /** Measures one run. Only CPU steal decides whether it is repeated, never the results. */
 export async function runUndisturbed(load: Load, limits: Limits): Promise<Measured> {
   for (let tries = 1; ; tries++) {
-    const before = cpuTicks();
+    const stolenShare = cpuSteal();
     const measured = await load.run(limits);
-    const after = cpuTicks();
-    const share = (after.stolen - before.stolen) / Math.max(1, after.all - before.all);
+    const share = stolenShare();
     if (share <= stolenShareMax) return measured;
     const isLast = tries === triesMax;
     console.error(`CPU steal was ${Math.round(100 * share)}%: ${isLast ? 'keeping' : 'repeating'} the run`);
     if (isLast) return measured;
   }
-}
-
-/** CPU ticks since boot, or zero if the OS does not report them. */
-function cpuTicks(): { readonly all: number; readonly stolen: number } {
-  if (process.platform !== 'linux') return { all: 0, stolen: 0 };
-  // user, nice, system, idle, iowait, irq, softirq, steal: proc_stat(5).
-  const ticks = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).slice(1).map(Number);
-  return { all: ticks.reduce((sum, one) => sum + one, 0), stolen: ticks[7] ?? 0 };
 }
