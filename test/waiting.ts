@@ -57,6 +57,14 @@ export function aWhile(delayMs = 80): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
 }
 
+/**
+ * Waits out the second for which a node caches its metrics, so that the next scrape reflects everything before
+ * this call. Use it to check that a metric did not change, which a cached response would always confirm.
+ */
+export function untilMetricsExpire(): Promise<void> {
+  return aWhile(1_100);
+}
+
 /** The CPU time in milliseconds that this process spent on `work`. Other processes do not affect it. */
 export function cpuTimeMs(work: () => void): number {
   const before = process.cpuUsage();

@@ -6,6 +6,7 @@ import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { untilMetricsExpire, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
 
 afterAll(cleanUpAll);
@@ -36,7 +37,7 @@ test('metrics need a user, health checks do not, and the audit file records what
       ...init,
     });
   const endpoints = [server.address];
-  const setup = await connect({ endpoints, timeoutMs: 60_000 });
+  const setup = await connect({ endpoints, timeoutMs: waitTimeoutMs });
   await setup.access.putUser({ name: 'admin', roles: ['root'], password: 'secret-password' });
   await setup.access.putUser({ name: 'prometheus' });
   const { token: scraper } = await setup.access.createToken('prometheus');
@@ -48,13 +49,14 @@ test('metrics need a user, health checks do not, and the audit file records what
     body: JSON.stringify({ user: 'admin', password: 'secret-password' }),
   });
   const { token, id } = (await login.json()) as { token: string; id: string };
-  const admin = await connect({ endpoints, token });
+  const admin = await connect({ endpoints, token, timeoutMs: waitTimeoutMs });
   await admin.access.enable();
   await admin.close();
 
   const refused = await send('/metrics');
   expect([refused.status, refused.headers.get('www-authenticate')]).toEqual([401, 'Bearer']);
   expect((await send('/metrics', 'secret-guess')).status).toBe(401);
+  await untilMetricsExpire();
   expect(await (await send('/metrics', scraper)).text()).toContain('kvorum_audit_records_lost_total 0');
   expect([(await send('/livez')).status, (await send('/readyz')).status]).toEqual([200, 200]);
   const put = { method: 'PUT', body: 'secret-value' };

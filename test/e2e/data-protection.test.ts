@@ -10,7 +10,7 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { openSalvagedBackup } from '../../src/server/backup/salvage.js';
 import { parseClusterConfig, startServer, type ServerOptions } from '../../src/server/index.js';
-import { until } from '../waiting.js';
+import { until, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, runCommand, temporaryDirectory } from './processes.js';
 
 afterAll(cleanUpAll);
@@ -23,7 +23,11 @@ async function startOne(settings: object, options: Partial<ServerOptions> = {}, 
   const server = await startServer({ nodeId: 'n1', cluster, logLevel: 'silent', ...options, dataDirectory });
   onCleanup(() => server.stop());
   await until(() => server.status().role === 'leader', 'a leader');
-  const kv = await connect({ endpoints: [server.address], ...(token === undefined ? {} : { token }) });
+  const kv = await connect({
+    endpoints: [server.address],
+    timeoutMs: waitTimeoutMs,
+    ...(token === undefined ? {} : { token }),
+  });
   onCleanup(() => kv.close());
   const url = `http://${server.address}`;
   const metric = async (name: string): Promise<number> =>
@@ -38,9 +42,8 @@ test('at the quota every protocol rejects puts, other writes go on, and a delete
   const lease = await first.kv.grantLease({ ttlMs: 600_000 });
   await first.kv.put('small', 'x');
   await first.kv.put('large', 'x'.repeat(8_000));
-  expect([await first.metric('store_quota_warning'), await first.metric('store_quota_exceeded')]).toEqual([
-    1, 0,
-  ]);
+  await until(async () => (await first.metric('store_quota_warning')) === 1, 'the quota warning');
+  expect(await first.metric('store_quota_exceeded')).toBe(0);
   const { revision } = await first.kv.put('large', 'x'.repeat(10_000));
   await first.stop();
 
@@ -145,6 +148,7 @@ describe('salvage', () => {
     const admin = await connect({
       endpoints: (await kv.status()).nodes.map(({ address }) => address),
       token,
+      timeoutMs: waitTimeoutMs,
     });
     await admin.access.enable();
     await admin.close();

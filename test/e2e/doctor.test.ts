@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
 import { NodeHttp } from '../../src/cli/doctor/node-http.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
-import { until } from '../waiting.js';
+import { until, untilMetricsExpire } from '../waiting.js';
 import { startAilingCluster, type AilingCluster } from './ailing-cluster.js';
 import { cleanUpAll, onCleanup, runCommand } from './processes.js';
 
@@ -19,16 +19,24 @@ afterAll(cleanUpAll);
 const findingsOf = ({ findings }: Diagnosis): string[] =>
   findings.map(({ check, node }) => `${check} ${node}`);
 
-/** Repeats the command until it has these findings, because a stalled machine can hide a node. */
-function untilFinds(expected: readonly string[], environment = cluster.environment) {
+const ranEveryCheck = ({ checks }: Diagnosis): boolean =>
+  checks.every(
+    ({ name, status }) => status !== 'skipped' || (process.platform !== 'linux' && name === 'file-limits'),
+  );
+
+/** Repeats the command until it has these findings, because a stalled machine can hide a node or the leader. */
+function untilFinds(
+  expected: readonly string[],
+  environment = cluster.environment,
+  isComplete: (diagnosis: Diagnosis) => boolean = () => true,
+) {
   let stdout = '';
   const look = async () => {
     const result = await runCommand(['doctor', '--json'], { environment });
     stdout = result.stdout + result.stderr;
     const diagnosis = JSON.parse(result.stdout) as Diagnosis;
-    return (
-      expected.every((one) => findingsOf(diagnosis).includes(one)) && { ...diagnosis, code: result.code }
-    );
+    const hasAll = expected.every((one) => findingsOf(diagnosis).includes(one));
+    return hasAll && isComplete(diagnosis) && { ...diagnosis, code: result.code };
   };
   return until(look, `the findings ${expected.join(', ')}`, () => stdout);
 }
@@ -40,22 +48,19 @@ test('a user without grants finds the slow disk, the full disk and the expiring 
   const { token } = await client.access.createToken('viewer');
   await client.access.enable();
   const { revision } = await client.put('last', '');
+  await until(
+    async () => (await client.status()).nodes.every((node) => node.revision === revision),
+    'every node to enforce access control',
+  );
   const anonymous = { ...cluster.environment, KVORUM_CERT: '', KVORUM_CERT_KEY: '' };
   expect(await runCommand(['doctor'], { environment: anonymous })).toMatchObject({ code: 7, stdout: '' });
 
-  const found = await untilFinds(['fsync n3', 'disk-space n2', 'certificates n1'], {
-    ...anonymous,
-    KVORUM_TOKEN: token,
-  });
+  const expected = ['fsync n3', 'disk-space n2', 'certificates n1'];
+  const found = await untilFinds(expected, { ...anonymous, KVORUM_TOKEN: token }, ranEveryCheck);
   expect(found.code).toBe(found.status === 'critical' ? 15 : 14);
   expect(findingsOf(found).filter((one) => /^(clocks|certificates|versions)/.test(one))).toEqual([
     'certificates n1',
   ]);
-  expect(
-    found.checks.filter(
-      ({ name, status }) => status === 'skipped' && (process.platform === 'linux' || name !== 'file-limits'),
-    ),
-  ).toEqual([]);
   expect((await client.getWithRevision('last')).revision).toBe(revision);
 });
 
@@ -63,12 +68,19 @@ test('a dead member is critical, and writes that then wait for the slow disk cou
   await cluster.stop('n2');
   const found = await untilFinds(['members n2', 'failure-tolerance null']);
   expect(found).toMatchObject({ status: 'critical', code: 15 });
+  const slowWrites = async (): Promise<number> => {
+    let count = 0;
+    for (const address of cluster.endpoints.toSpliced(1, 1)) {
+      const body = await cluster.get(address, '/metrics');
+      count += Number(/^kvorum_slow_requests_total\{kind="write"\} (\d+)/m.exec(body)?.[1] ?? 0);
+    }
+    return count;
+  };
+  await untilMetricsExpire();
+  const before = await slowWrites();
   await until(async () => {
     await cluster.client.put('slow', '');
-    const { leader, nodes } = await cluster.client.status();
-    const address = nodes.find(({ id }) => id === leader)?.address ?? '';
-    const body = await cluster.get(address, '/metrics');
-    return /^kvorum_slow_requests_total\{kind="write"\} [1-9]/m.test(body);
+    return (await slowWrites()) > before;
   }, 'a slow write');
 });
 

@@ -160,7 +160,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await shows(`${leader} stepped down`);
     await shows(new RegExp(`(?!${leader})n\\d became the leader of term (?!${term}$)`));
     await shows('Requests go to another node');
-    expect((await kv.status()).term).toBeGreaterThan(term);
+    await until(async () => (await kv.status()).term > term, 'a later term');
     await screenshot('partition');
     await click('Heal', region(`Node ${leader}`));
     await shows('Healthy');

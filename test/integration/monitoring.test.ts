@@ -73,7 +73,7 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
   const filled = (query: string): string =>
     query.replaceAll('$job', 'kvorum').replaceAll('$namespace', '.*').replaceAll('$__rate_interval', '1m');
 
-  async function untilFiring(expected: readonly string[]): Promise<string[]> {
+  async function untilFiring(expected: readonly string[], resolved?: RegExp): Promise<string[]> {
     let firing: string[] = [];
     const look = async (): Promise<boolean> => {
       await cluster.client.delete('absent');
@@ -82,7 +82,9 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
         const index = cluster.endpoints.indexOf(instance);
         return `${alertname} ${peer ?? (index === -1 ? 'cluster' : `n${index + 1}`)}`;
       });
-      return expected.every((alert) => firing.includes(alert));
+      return (
+        expected.every((alert) => firing.includes(alert)) && !firing.some((alert) => resolved?.test(alert))
+      );
     };
     await until(look, expected.join(', '), () => firing);
     return firing;
@@ -115,11 +117,9 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
   });
 
   test('raises the alerts for a slow disk, a nearly full disk and an expiring certificate', async () => {
-    const firing = await untilFiring([
-      'KvorumSlowDisk n3',
-      'KvorumDiskSpaceLow n2',
-      'KvorumCertificateExpiring n1',
-    ]);
+    const expected = ['KvorumSlowDisk n3', 'KvorumDiskSpaceLow n2', 'KvorumCertificateExpiring n1'];
+    // A backup can fail once during an election.
+    const firing = await untilFiring(expected, /BackupFailing/);
     expect(firing.filter((alert) => /Certificate|Quota|BackupFailing|Diverged|NoSpace/.test(alert))).toEqual([
       'KvorumCertificateExpiring n1',
     ]);
@@ -161,14 +161,22 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
     await cluster.client.put('large', new Uint8Array(85_000));
     await untilFiring(['KvorumQuotaWarning cluster', 'KvorumBackupFailing n1', 'KvorumBackupTooOld n1']);
     await cluster.client.put('larger', new Uint8Array(20_000));
-    expect(await untilFiring(['KvorumQuotaReached cluster'])).not.toContain('KvorumNoSpace n1');
+    await untilFiring(['KvorumQuotaReached cluster']);
+    // The alert fires for the first node at the quota, which need not be n1.
+    await until(async () => {
+      const query = `kvorum_store_quota_exceeded{instance="${cluster.endpoints[0]}"} == 1`;
+      return (await api<{ result: unknown[] }>('query', { query })).result.length === 1;
+    }, 'a scrape of n1 at the quota');
     const findings = await until(async () => {
       const { stdout } = await runCommand(['doctor', '--json'], { environment: cluster.environment });
       const ofNode = (JSON.parse(stdout) as Diagnosis).findings.filter(({ node }) => node === 'n1');
-      return ofNode.every(({ check }) => check !== 'members') && ofNode;
+      const checks = ofNode.map(({ check }) => check);
+      // A stalled machine can hide the node or its metrics.
+      return !checks.includes('members') && checks.includes('backups') && ofNode;
     }, 'a diagnosis of n1');
     const critical = findings.filter(({ check, severity }) => severity === 'critical' && check !== 'fsync');
     expect(critical.map(({ check }) => check)).toEqual(['quota', 'backups']);
+    expect(await untilFiring(['KvorumQuotaReached cluster'])).not.toContain('KvorumNoSpace n1');
   });
 
   test('raises the alerts for a dead member', async () => {

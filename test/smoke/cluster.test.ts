@@ -14,7 +14,7 @@ import {
   temporaryDirectory,
   untilAllCaughtUp,
 } from '../e2e/processes.js';
-import { until } from '../waiting.js';
+import { until, untilMetricsExpire } from '../waiting.js';
 
 let cluster: LocalCluster;
 let links: Links;
@@ -75,6 +75,7 @@ test('the majority serves during a partition, and the isolated leader catches up
     'the isolated leader to step down',
   );
   const { revision } = await client.put('partition', 'majority');
+  await untilMetricsExpire();
   expect(await metric(isolated, 'kvorum_revision')).toBeLessThan(revision);
   links.heal();
   await until(async () => (await metric(isolated, 'kvorum_revision')) === revision, 'the node to catch up');
