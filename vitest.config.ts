@@ -1,7 +1,15 @@
 // The test tiers as Vitest projects. `npm test` runs quick and smoke; CONTRIBUTING.md describes all of them.
 
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
-import { mockingFiles, randomizedFiles, slowFiles } from './test/tiers.js';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import {
+  isolatedFiles,
+  longestFiles,
+  measuringFiles,
+  mockingFiles,
+  randomizedFiles,
+  slowFiles,
+} from './test/tiers.js';
 import { testTimeoutMs } from './test/waiting.js';
 
 /** Settings of every tier. */
@@ -23,22 +31,40 @@ const tier = (
   test: { name, ...test },
 });
 
-const longFiles = ['test/e2e/**/*.test.ts', ...slowFiles, ...mockingFiles];
+/** Without the durations of an earlier run, Vitest would order the files by size. */
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isLong = ({ moduleId }: TestSpecification): boolean =>
+      longestFiles.some((path) => moduleId.endsWith(`/${path}`));
+    const sorted = await super.sort(files);
+    return [...sorted.filter(isLong), ...sorted.filter((file) => !isLong(file))];
+  }
+}
+
+const e2eFiles = ['test/e2e/**/*.test.ts', ...isolatedFiles, ...mockingFiles];
 
 export default defineConfig({
   test: {
     ...common,
     experimental: { fsModuleCache: true },
+    sequence: { sequencer: LongestFirst },
     projects: [
       tier('quick', {
         include: ['test/**/*.test.ts'],
-        exclude: ['test/smoke/**', 'test/integration/**', ...longFiles],
+        exclude: ['test/smoke/**', 'test/integration/**', ...slowFiles, ...e2eFiles],
         env: { KVORUM_TEST_TIER: 'quick' },
         // Loading and warming up the sources for each file would take longer than the tests.
         isolate: false,
       }),
       tier('smoke', { include: ['test/smoke/**/*.test.ts'] }),
-      tier('e2e', { include: [...longFiles, ...randomizedFiles] }),
+      tier('slow', {
+        include: [...slowFiles, ...randomizedFiles],
+        exclude: [...e2eFiles, ...measuringFiles],
+        isolate: false,
+        // Simulations allocate many short-lived objects, and a larger young generation is collected less often.
+        execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
+      }),
+      tier('e2e', { include: [...e2eFiles, ...measuringFiles] }),
       tier('integration', { include: ['test/integration/**/*.test.ts'] }),
     ],
   },

@@ -1,4 +1,4 @@
-// Iteration counts of randomized tests. The quick tier runs a fraction of them, and the e2e tier runs every
+// Iteration counts of randomized tests. The quick tier runs a fraction of them, and the slow tier runs every
 // test file that imports this module again with the full counts.
 
 /** True under `npm test` and `npm run test:watch`. */

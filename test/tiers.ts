@@ -4,22 +4,16 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { sep } from 'node:path';
 
-/** Files outside test/e2e that take more than a second or two, or that need the build. */
+/** In-memory files that take more than a second or two. They share a process, so they must restore globals. */
 export const slowFiles: readonly string[] = [
   'test/access/degraded.test.ts',
   'test/access/faults.test.ts',
   'test/access/http.test.ts',
-  'test/bench/compare.test.ts',
-  'test/certificates/certificates.test.ts',
-  'test/chaos/proxy.test.ts',
   'test/chaos/report.test.ts',
-  'test/cli/bench.test.ts',
-  'test/cli/cert.test.ts',
   'test/cli/mirror.test.ts',
   'test/cli/sim.test.ts',
   'test/client/backups.test.ts',
   'test/client/compaction.test.ts',
-  'test/client/errors.test.ts',
   'test/client/history.test.ts',
   'test/client/leases.test.ts',
   'test/client/lock-loss.test.ts',
@@ -29,16 +23,11 @@ export const slowFiles: readonly string[] = [
   'test/client/paused-holders.test.ts',
   'test/client/queue-workers.test.ts',
   'test/client/queues.test.ts',
-  'test/client/socket.test.ts',
-  'test/client/time.test.ts',
-  'test/client/tls.test.ts',
   'test/client/ttl-keys.test.ts',
   'test/client/update.test.ts',
   'test/client/watch-bugs.test.ts',
-  'test/client/watch.test.ts',
-  'test/compat/legacy-reader.test.ts',
-  'test/docs/api.test.ts',
   'test/exhaustiveness.test.ts',
+  'test/gateway/etcd/auth.test.ts',
   'test/gateway/etcd/kv.test.ts',
   'test/gateway/etcd/simulation.test.ts',
   'test/gateway/etcd/watch.test.ts',
@@ -51,15 +40,11 @@ export const slowFiles: readonly string[] = [
   'test/kit/task/races.test.ts',
   'test/kit/task/saga.test.ts',
   'test/kit/task/workloads.test.ts',
-  'test/gateway/etcd/auth.test.ts',
-  'test/mutants/runner.test.ts',
-  'test/server/anonymous-leases.test.ts',
   'test/server/corruption.test.ts',
   'test/server/heavy-reads.test.ts',
   'test/server/hostile-frames.test.ts',
   'test/server/storage.test.ts',
   'test/server/streams-network.test.ts',
-  'test/server/tls-cluster.test.ts',
   'test/server/watch-hub.test.ts',
   'test/sim/bootstrap.test.ts',
   'test/sim/corrupted-histories.test.ts',
@@ -69,7 +54,6 @@ export const slowFiles: readonly string[] = [
   'test/sim/exactly-once.test.ts',
   'test/sim/healed-phase.test.ts',
   'test/sim/history-file.test.ts',
-  'test/sim/linearizability.test.ts',
   'test/sim/log-divergence.test.ts',
   'test/sim/members.test.ts',
   'test/sim/membership-bugs.test.ts',
@@ -87,19 +71,64 @@ export const slowFiles: readonly string[] = [
   'test/sim/transfers.test.ts',
   'test/sim/watches.test.ts',
   'test/storage/descriptors.test.ts',
-  'test/storage/leveldb-check.test.ts',
   'test/storage/wal-base.test.ts',
   'test/storage/wal-corruption.test.ts',
   'test/storage/wal-crash.test.ts',
   'test/storage/wal-spares.test.ts',
   'test/tidy/switches.test.ts',
+  'test/wire/declarations.test.ts',
+];
+
+/** Slow files outside test/e2e that use sockets, processes, real time or the build, or that measure their process. */
+export const isolatedFiles: readonly string[] = [
+  'test/bench/compare.test.ts',
+  'test/certificates/certificates.test.ts',
+  'test/chaos/proxy.test.ts',
+  'test/cli/bench.test.ts',
+  'test/cli/cert.test.ts',
+  'test/client/errors.test.ts',
+  'test/client/socket.test.ts',
+  'test/client/time.test.ts',
+  'test/client/tls.test.ts',
+  'test/client/watch.test.ts',
+  'test/compat/legacy-reader.test.ts',
+  'test/docs/api.test.ts',
+  'test/mutants/runner.test.ts',
+  'test/server/anonymous-leases.test.ts',
+  'test/server/tls-cluster.test.ts',
+  'test/sim/linearizability.test.ts',
+  'test/storage/leveldb-check.test.ts',
   'test/transport/api.test.ts',
   'test/transport/hostile.test.ts',
   'test/transport/http.test.ts',
   'test/transport/network.test.ts',
   'test/transport/random-bytes.test.ts',
   'test/transport/tls.test.ts',
-  'test/wire/declarations.test.ts',
+];
+
+/** These start first, so that no run ends with one worker on a long file. */
+export const longestFiles: readonly string[] = [
+  'test/e2e/chaos.test.ts',
+  'test/e2e/members.test.ts',
+  'test/sim/smoke.test.ts',
+  'test/kit/task/workloads.test.ts',
+  'test/kit/log-workloads.test.ts',
+  'test/sim/test-cluster-random.test.ts',
+  'test/sim/crash-points.test.ts',
+  'test/e2e/commands.test.ts',
+  'test/e2e/locks.test.ts',
+  'test/integration/examples.test.ts',
+  'test/integration/console.test.ts',
+  'test/e2e/dev.test.ts',
+  'test/e2e/snapshots.test.ts',
+  'test/e2e/sim.test.ts',
+  'test/sim/restored.test.ts',
+  'test/cli/mirror.test.ts',
+  'test/exhaustiveness.test.ts',
+  'test/gateway/etcd/simulation.test.ts',
+  'test/gateway/http-simulation.test.ts',
+  'test/sim/transact-random.test.ts',
+  'test/storage/wal-corruption.test.ts',
 ];
 
 const root = new URL('..', import.meta.url);
@@ -114,10 +143,15 @@ export const testFiles: readonly string[] = readdirSync(new URL('test', root), {
 
 const sourceOf = (path: string): string => readFileSync(new URL(path, root), 'utf8');
 
-/** Files that the quick tier runs with fewer iterations, and the e2e tier in full. */
+/** Files that the quick tier runs with fewer iterations, and a slower tier in full. */
 export const randomizedFiles = testFiles.filter((path) =>
   /from '[./]+\/iterations\.js'/.test(sourceOf(path)),
 );
 
 /** Files that replace modules, and so cannot share a process with others. */
 export const mockingFiles = testFiles.filter((path) => /\bvi\.mock\(/.test(sourceOf(path)));
+
+/** Randomized files that measure CPU time or memory, which the garbage of other files would distort. */
+export const measuringFiles = randomizedFiles.filter((path) =>
+  /\b(cpuTimeMs|memoryUsage)\(/.test(sourceOf(path)),
+);
