@@ -4,11 +4,11 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeOf } from '../../src/cli/terminal/exit-codes.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { loadClusterFile, startServer, type RunningServer } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { blocksOf, readPage } from './doc-examples.js';
 import {

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { localCertificates } from '../../src/cli/certificates/local.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { ChangingCluster } from './changing-cluster.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer, connect as connectSocket, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   connectTo,

@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { freePorts } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../ports.js';
 import {
   cleanUpAll,
   onCleanup,

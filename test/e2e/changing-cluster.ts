@@ -3,9 +3,9 @@
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { ClusterMember, KvorumClient } from '../../src/client/index.js';
 import { makeJoinToken } from '../../src/server/local-data-dir.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   runCommand,

@@ -1,12 +1,12 @@
 // Runs the built client in a separate process, and checks its documentation.
 
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { TinyServer } from '../client/tiny-server.js';
 import { root } from './doc-examples.js';
 import { cleanUpAll, onCleanup, startProgram } from './processes.js';
 import { runExamples } from './run-examples.js';
 
-afterAll(cleanUpAll);
+afterEach(cleanUpAll);
 
 test('with allowExitOnIdle a process exits without close, but only after its calls complete', async () => {
   const server = await new TinyServer().start();

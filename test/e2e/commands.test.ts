@@ -4,9 +4,9 @@ import { formatLevels } from '../../src/kv/format-level.js';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { caOf, issued } from '../certificates/helpers.js';
 import { TinyServer } from '../client/tiny-server.js';
+import { freePorts } from '../ports.js';
 import {
   commandPath,
   cleanUpAll,

@@ -4,9 +4,9 @@
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { curlOf } from '../../src/console/text/curl.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
 import {
   cleanUpAll,
   onCleanup,

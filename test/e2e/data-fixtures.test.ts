@@ -4,7 +4,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { z } from 'zod';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { Kvorum, RangeOptions } from '../../src/client/index.js';
 import {
   describeEntry,
@@ -13,6 +12,7 @@ import {
   type Expected,
   type ExpectedEntry,
 } from '../compat/fixtures.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { connectTo, cleanUpAll, runCommand, startCommand, temporaryDirectory } from './processes.js';
 

@@ -6,10 +6,10 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { openSalvagedBackup } from '../../src/server/backup/salvage.js';
 import { parseClusterConfig, startServer, type ServerOptions } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, runCommand, temporaryDirectory } from './processes.js';
 

@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { blocksOf, readPage, root } from './doc-examples.js';
 import { cleanUpAll, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';

@@ -6,10 +6,10 @@ import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { ownVersions } from '../../src/wire/versions.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   commandPath,

@@ -3,8 +3,8 @@
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { ClusterStatus } from '../../src/client/index.js';
+import { freePorts } from '../ports.js';
 import { aWhile } from '../waiting.js';
 import {
   cleanUpAll,

@@ -6,8 +6,8 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { fingerprint } from '../compat/fixtures.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   connectTo,

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
 import { NodeHttp } from '../../src/cli/doctor/node-http.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
 import { startAilingCluster, type AilingCluster } from './ailing-cluster.js';
 import { cleanUpAll, onCleanup, runCommand } from './processes.js';

@@ -5,10 +5,10 @@ import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
 import { caOf, issued } from '../certificates/helpers.js';
+import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, runCommand, temporaryDirectory } from './processes.js';
 

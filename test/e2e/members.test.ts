@@ -60,8 +60,8 @@ class Writer {
       await this.client.increment(`counter/${number % counters}`);
       this.counted[number % counters] = (this.counted[number % counters] ?? 0) + 1;
       this.written += 1;
-      // Throttle, so that a fast machine does not write more than the final check can read.
-      await aWhile(10);
+      // Throttle, to leave CPU time for the nodes that start, and to bound what the final check reads.
+      await aWhile(40);
     }
   }
 }

@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
+import { freePorts } from '../ports.js';
 import { untilVoters } from './changing-cluster.js';
 import { blocksOf, root } from './doc-examples.js';
 import {

@@ -7,13 +7,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntilWhole } from '../../src/cli/bench/failover.js';
-import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/cli/local-cluster.js';
 import {
   type ClusterStatus,
   connect,
   type ConnectOptions,
   type KvorumClient,
 } from '../../src/client/index.js';
+import { freePorts } from '../ports.js';
 import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 
 export const commandPath = fileURLToPath(new URL('../../bin/kvorum.js', import.meta.url));

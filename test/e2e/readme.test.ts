@@ -4,7 +4,8 @@ import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
-import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
+import { compileErrorsOf } from './compile-examples.js';
+import { blocksOf, root, withEndpoints } from './doc-examples.js';
 import {
   cleanUpAll,
   runUntil,

@@ -1,8 +1,8 @@
 // The current build together with the nodes and clients of earlier releases, which are built from git.
 
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { formatLevels } from '../../src/kv/format-level.js';
+import { freePorts } from '../ports.js';
 import { buildOf, connectOf, releases } from '../upgrade/builds.js';
 import { MixedCluster } from '../upgrade/cluster.js';
 import { rollingUpgrade } from '../upgrade/rolling-upgrade.js';

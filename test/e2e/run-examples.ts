@@ -2,13 +2,40 @@
 
 import ts from 'typescript';
 import { expect } from 'vitest';
-import { blocksOf, compileErrorsOf, readPage, root, withEndpoints } from './doc-examples.js';
-import { startCluster, startProgram } from './processes.js';
+import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
+import { until } from '../waiting.js';
+import { compileErrorsOf } from './compile-examples.js';
+import { blocksOf, readPage, root, withEndpoints } from './doc-examples.js';
+import { onCleanup, startProgram, temporaryDirectory } from './processes.js';
+
+/** Starts three nodes in this process, and returns their addresses. */
+async function startNodes(): Promise<string[]> {
+  const members = (await freePorts(3)).map((port, index) => ({
+    id: `n${index + 1}`,
+    address: `127.0.0.1:${port}`,
+  }));
+  const cluster = parseClusterConfig({ members, wal: { segmentBytes: 1_048_576 } }, 'the test');
+  const servers = await Promise.all(
+    members.map(async ({ id }) => {
+      const server = await startServer({
+        nodeId: id,
+        cluster,
+        dataDirectory: temporaryDirectory(),
+        logLevel: 'error',
+      });
+      onCleanup(() => server.stop());
+      return server;
+    }),
+  );
+  await until(() => servers.every((server) => server.status().leaderId !== undefined), 'a leader');
+  return members.map(({ address }) => address);
+}
 
 /**
  * Joins the `ts` blocks of a page into one program, type-checks it, runs it and returns the lines that it
  * printed. The addresses 127.0.0.1:7401 to 7403 are replaced by `endpoints`. Without them the program gets a
- * new cluster, and the test file must call `afterAll(cleanUpAll)`.
+ * new cluster, and the test file must call `afterEach(cleanUpAll)`.
  *
  * @example
  * expect(await runExamples('guides/leases.md')).toEqual(['first line', 'second line']);
@@ -17,7 +44,7 @@ export async function runExamples(path: string, endpoints?: readonly string[]): 
   const program = blocksOf(readPage(path), 'ts').join('\n');
   expect(compileErrorsOf([program])).toEqual([]);
   const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
-  const addresses = endpoints ?? (await startCluster()).cluster.endpoints;
+  const addresses = endpoints ?? (await startNodes());
   const args = ['--input-type=module', '--eval', ts.transpile(withEndpoints(program, addresses), options)];
   const { stdout, stderr, code } = await startProgram(process.execPath, args, { cwd: root }).result;
   // The event listeners in the client guide print these lines whenever a node responds late.

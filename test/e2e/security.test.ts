@@ -3,8 +3,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
-import { blocksOf, compileErrorsOf, root, withEndpoints } from './doc-examples.js';
+import { freePorts } from '../ports.js';
+import { compileErrorsOf } from './compile-examples.js';
+import { blocksOf, root, withEndpoints } from './doc-examples.js';
 import { cleanUpAll, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 const page = readFileSync(join(root, 'docs/operations/tls.md'), 'utf8');

@@ -5,8 +5,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { TinyServer } from '../client/tiny-server.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   commandPath,

@@ -5,10 +5,11 @@ import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { freePorts, LocalCluster, type LocalNode } from '../../src/cli/local-cluster.js';
+import { LocalCluster, type LocalNode } from '../../src/cli/local-cluster.js';
 import { forge, forgeries } from '../../src/sim/world/attacker/forgeries.js';
 import { encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import {
   agreedStatus,

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { certificatesAt } from '../../src/cli/certificates/listing.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile, startServer } from '../../src/server/index.js';
 import { makeCa, makeNode, makeUser } from '../certificates/pki.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 

@@ -2,8 +2,8 @@
 
 import { fileURLToPath } from 'node:url';
 import { chromium, type Browser } from 'playwright-core';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { onCleanup, pressCtrlC, startProgram, temporaryDirectory, untilPrints } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs } from '../waiting.js';
 
 export interface DevCluster {

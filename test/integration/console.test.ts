@@ -7,7 +7,6 @@ import { promisify } from 'node:util';
 import type { Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { Fatal, log, service, task } from '../../src/kit/index.js';
 import { parseClusterConfig, startServer } from '../../src/server/index.js';
@@ -20,6 +19,7 @@ import {
   temporaryDirectory,
   untilPrints,
 } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { aWhile, until, waitTimeoutMs } from '../waiting.js';
 import { npmStart, startBrowser, type DevCluster } from './console-setup.js';
 import { describeWithProgram } from './programs.js';

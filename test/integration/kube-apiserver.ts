@@ -7,8 +7,8 @@ import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { AbortWait, until } from '../waiting.js';
 import { startKvorum } from './etcd/api/node.js';
 

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { startAilingCluster, type AilingCluster } from '../e2e/ailing-cluster.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
 import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 

@@ -8,7 +8,6 @@ import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { blocksOf, root, withEndpoints } from '../e2e/doc-examples.js';
 import {
   cleanUpAll,
@@ -21,6 +20,7 @@ import {
   type TestCluster,
 } from '../e2e/processes.js';
 import { parseEvents, percentEncode } from '../gateway/http/formats.js';
+import { freePorts } from '../ports.js';
 import { aWhile, until } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 

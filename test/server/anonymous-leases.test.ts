@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
@@ -19,6 +18,7 @@ import { startServer, type RunningServer } from '../../src/server/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import { caOf, issued } from '../certificates/helpers.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 
 const closers: (() => unknown)[] = [];

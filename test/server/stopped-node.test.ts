@@ -6,9 +6,9 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { connect } from '../../src/client/index.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs } from '../waiting.js';
 
 let dataDirectory: string;

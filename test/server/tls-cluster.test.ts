@@ -10,13 +10,13 @@ import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { keyFingerprintOf } from '../../src/certificates/verify.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer, type RunningServer } from '../../src/server/index.js';
 import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
 import { steadyLeader } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { upgradeRequest } from '../transport/harness.js';
-import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
+import { AbortWait, aWhile, waitTimeoutMs, until } from '../waiting.js';
 
 const ids = ['n1', 'n2', 'n3'] as const;
 const closers: (() => unknown)[] = [];
@@ -180,7 +180,7 @@ describe('a cluster with certificates', () => {
     const stopping = new AbortController();
     let written = 0;
     const writing = (async (): Promise<void> => {
-      while (!stopping.signal.aborted) await client.put('stock', String(++written));
+      for (; !stopping.signal.aborted; await aWhile(10)) await client.put('stock', String(++written));
     })();
     // First both CAs are trusted, then all nodes present certificates of the new one, then the old one is
     // removed.

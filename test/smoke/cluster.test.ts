@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Links } from '../../src/chaos/links.js';
-import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/cli/local-cluster.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import {
   agreedStatus,
@@ -14,6 +14,7 @@ import {
   temporaryDirectory,
   untilAllCaughtUp,
 } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
 
 let cluster: LocalCluster;

@@ -2,10 +2,10 @@
 
 import { createServer, request } from 'node:http';
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { TransportEvent } from '../../src/transport/events.js';
 import { HealthListener } from '../../src/transport/health.js';
 import { listenOn } from '../../src/transport/bind.js';
+import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { openSocket, stopAll, type RawSocket } from './harness.js';
 

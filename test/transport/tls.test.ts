@@ -10,7 +10,6 @@ import type { Identity } from '../../src/base/env.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
 import { validFor } from '../../src/cli/certificates/ca.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import {
   caOf,
@@ -21,6 +20,7 @@ import {
   issued,
   type TestLeaf,
 } from '../certificates/helpers.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
 

@@ -2,10 +2,10 @@
 // its format level. Throws if a write is lost or repeated, or if a step behaves otherwise than documented.
 
 import assert from 'node:assert/strict';
-import { freePorts } from '../../src/cli/local-cluster.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
 import { agreedStatus, connectTo, onCleanup, runUntil, untilPrints } from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { rollOutAccess } from './access-rollout.js';
 import { connectOf } from './builds.js';

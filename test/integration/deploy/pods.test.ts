@@ -4,10 +4,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../../../src/cli/local-cluster.js';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { blocksOf, readPage } from '../../e2e/doc-examples.js';
 import { cleanUpAll, connectTo, runCommand, temporaryDirectory } from '../../e2e/processes.js';
+import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import { describeWithProgram } from '../programs.js';
 import { render } from './chart.js';

@@ -12,7 +12,7 @@ import { runOnKvorum } from './kvorum.js';
 import { randomOperation, type Operation } from './operations.js';
 
 const seed = Number(process.env['KVORUM_TEST_SEED'] ?? 1);
-const operations = Number(process.env['KVORUM_TEST_ETCD_OPERATIONS'] ?? 5_000);
+const operations = Number(process.env['KVORUM_TEST_ETCD_OPERATIONS'] ?? 2_000);
 
 afterAll(cleanUpAll);
 

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { Agent, request, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import type { CompareOptions, Step, Transaction, Wanted, WatchOptions } from '../../../src/client/index.js';
-import { freePorts } from '../../../src/cli/local-cluster.js';
 import { onCleanup, temporaryDirectory } from '../../e2e/processes.js';
+import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import type {
   PlainResponse,

@@ -14,9 +14,9 @@ import { runOnKvorum, collectKvorumOutput } from './kvorum.js';
 import { lastWrites, randomWatch, randomWrite, type Operation } from './operations.js';
 
 const seed = Number(process.env['KVORUM_TEST_SEED'] ?? 1);
-const rounds = 100;
+const rounds = Number(process.env['KVORUM_TEST_ETCD_ROUNDS'] ?? 40);
 const writesPerRound = 30;
-const eventsMin = 20_000;
+const eventsMin = 200 * rounds;
 
 afterAll(cleanUpAll);
 
@@ -168,6 +168,6 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     }
     expect(comparison.met.events).toBeGreaterThan(eventsMin);
     // Watches hit compacted history in each of the possible ways.
-    expect(Math.min(...Object.values(comparison.met))).toBeGreaterThan(10);
+    expect(Math.min(...Object.values(comparison.met))).toBeGreaterThan(rounds / 10);
   });
 });

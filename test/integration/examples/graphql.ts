@@ -1,8 +1,8 @@
 // examples/graphql, with concurrent orders, a killed server and a killed leader.
 
 import { afterEach, expect, test } from 'vitest';
-import { freePorts } from '../../../src/cli/local-cluster.js';
 import { currentLeader, untilPrints } from '../../e2e/processes.js';
+import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import { numbers, type Rig } from './rig.js';
 

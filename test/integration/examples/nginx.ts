@@ -5,9 +5,9 @@ import { request } from 'node:http';
 import { delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../../../src/cli/local-cluster.js';
 import { service } from '../../../src/kit/index.js';
 import { onCleanup, startProgram, temporaryDirectory, untilPrints } from '../../e2e/processes.js';
+import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import { examples, kill, numbers, type Rig } from './rig.js';
 

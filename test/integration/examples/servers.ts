@@ -6,8 +6,8 @@ import { chownSync, existsSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import amqp from 'amqplib';
 import pg from 'pg';
-import { freePorts } from '../../../src/cli/local-cluster.js';
 import { onCleanup, startProgram, temporaryDirectory, untilPrints } from '../../e2e/processes.js';
+import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import { kill } from './rig.js';
 

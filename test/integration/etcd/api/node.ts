@@ -1,8 +1,8 @@
 // Starts a one-node kvorum cluster in this process, which stops when the test ends.
 
-import { freePorts } from '../../../../src/cli/local-cluster.js';
 import { parseClusterConfig, startServer } from '../../../../src/server/index.js';
 import { onCleanup, temporaryDirectory } from '../../../e2e/processes.js';
+import { freePorts } from '../../../ports.js';
 import { until } from '../../../waiting.js';
 
 /** Returns the node's address. */
