@@ -1,12 +1,16 @@
 // npm run bench:run -- scale: compares a cluster of ten million keys with one of a million.
 //
-//   npm run bench:run -- scale [--keys 10000000] [--rounds 3] [--seconds 10] [--directory DIR]
+//   npm run bench:run -- scale [--keys 10000000] [--rounds 3] [--seconds 10] [--directory DIR] [--uncached]
 //
 // The smaller cluster has a tenth of --keys. Both run at once and are loaded alternately, by 256 clients that
 // choose keys at random. Also reports the memory (anonymous RSS) of the largest node, and the time from
 // restarting all nodes after SIGKILL to a linearizable read. The default size needs 15 GB of disk. With
 // --directory, the data stays there and the next run does not load it again.
+//
+// The files that a workload uses are read into the page cache first, which needs 6 GB of free memory.
+// --uncached skips that.
 
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { benchKey } from '../../src/cli/bench/keys.js';
@@ -26,6 +30,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '10' },
     directory: { type: 'string' },
+    uncached: { type: 'boolean', default: false },
   },
 });
 const keysMax = integerParser(10_000, 99_999_999)(values.keys);
@@ -70,12 +75,28 @@ async function startLoaded(keys: number): Promise<Loaded> {
   return { keys, cluster, client, connections: await Promise.all(connections) };
 }
 
+/** Puts read the main database of every node. Gets also read history, but only on the leader. */
+async function fillPageCache(
+  { cluster, client }: Pick<Loaded, 'cluster' | 'client'>,
+  operation: 'put' | 'get',
+): Promise<void> {
+  const leader = await untilAllCaughtUp(cluster, client);
+  for (const { id, dataDirectory } of cluster.nodes) {
+    if (operation === 'get' && id !== leader) continue;
+    for (const path of await readdir(join(dataDirectory, 'db'), { recursive: operation === 'get' })) {
+      // A LevelDB compaction may have deleted the table since it was listed.
+      if (path.endsWith('.ldb')) await readFile(join(dataDirectory, 'db', path)).catch(() => undefined);
+    }
+  }
+}
+
 async function measure({ keys, cluster, client, connections }: Loaded): Promise<Record<string, number>> {
   const processes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
   const results: Record<string, number> = {};
   for (const operation of ['put', 'get'] as const) {
     const workload = { operation, clients: 256, valueBytes, distribution: 'uniform' } as const;
     const load = loadedFromHere(connections, processes)(workload, keys);
+    if (!values.uncached) await fillPageCache({ cluster, client }, operation);
     await load.run({ seconds });
     const { operationsPerSecond, processorMicroseconds } = await load.run({ seconds });
     results[`${operation}s per second`] = operationsPerSecond;
