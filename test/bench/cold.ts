@@ -9,13 +9,13 @@
 // median over the rounds of kvorum's result divided by etcd's. --build measures the nodes of another built
 // tree. For etcd, run `test/bench/etcd/etcd.sh install` first.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Workload } from '../../src/cli/bench/load.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { cleanUpAll } from '../e2e/processes.js';
+import { aWhile } from '../waiting.js';
 import { startBuild } from './builds.js';
 import type { LoadProcessOptions } from './load-process.js';
 import { cpuSteal, machineName } from './machine.js';
@@ -70,7 +70,7 @@ async function slowRate(system: System): Promise<Results> {
   const load = await openLoad(system, 'put', 1);
   const latenciesMs: number[] = [];
   while (latenciesMs.length < slowPuts) {
-    const [{ p50Ms }] = await Promise.all([load.run({ operationsMax: 1 }), sleep(slowIntervalMs)]);
+    const [{ p50Ms }] = await Promise.all([load.run({ operationsMax: 1 }), aWhile(slowIntervalMs)]);
     latenciesMs.push(p50Ms);
   }
   latenciesMs.sort((a, b) => a - b);
