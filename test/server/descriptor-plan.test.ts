@@ -42,6 +42,11 @@ describe('descriptors', () => {
     expect(plan(100).clientsMax).toBeLessThan(30);
   });
 
+  it('are reserved for the tables that two stores keep open without a memory map', () => {
+    const forTables = (limit: number): number => plan(limit).reserved - plan(1_024).reserved;
+    expect([forTables(8_191), forTables(10_000), forTables(100_000)]).toEqual([0, 2_000, 3_000]);
+  });
+
   it('give a CONFIG error with the required minimum when too few', () => {
     expect(() => plan(60)).toThrow(
       expect.objectContaining({

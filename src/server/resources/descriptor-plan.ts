@@ -59,13 +59,17 @@ const strangersMax = 1_024;
 const mappedFilesMax = 450;
 /** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
 const highLimit = 8_192;
+/** The open tables of two stores, less the 1,000 that LevelDB memory-maps. */
+const unmappedTablesMax = 2 * storeFilesMax - 1_000;
+/** LevelDB keeps at most this share of the limit open for tables, and opens the others for each read. */
+const tableShareMax = 1 / 5;
 
 /** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
 export function planDescriptors({ openFiles, otherMembers, clientsMax }: DescriptorNeeds): DescriptorPlan {
   const { limit, openNow = processDescriptors } = openFiles;
   const membersMax = linksPerMember * otherMembers;
   const hasHighLimit = limit >= highLimit;
-  const tables = hasHighLimit ? storeFilesMax : 0;
+  const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableShareMax)) : 0;
   const files = logDescriptors + otherMembers + storeDescriptors + tables + otherDescriptors;
   const reserved = openNow + files + spareDescriptors + membersMax;
   const least = reserved + unauthenticatedMin + clientsMin;

@@ -57,10 +57,11 @@ const historySubdirectory = 'history';
 const pieceBytes = 1024 * 1024;
 
 /**
- * The number of tables that a store keeps open if descriptors are plentiful. This is LevelDB's default and
- * covers 2 GB. Other tables are opened on demand.
+ * The number of tables that a store keeps open if descriptors are plentiful. Each database gets half,
+ * which covers 2 GB of keys and 4 GB of history, or about ten million small keys. Other tables are opened on
+ * demand, which doubles the cost of a read.
  */
-export const storeFilesMax = 1_000;
+export const storeFilesMax = 2_000;
 
 export interface LevelStoreOptions {
   /** Defaults to a new instance without spare descriptors. */
