@@ -2,8 +2,9 @@
 //
 //   npm run bench:run -- cold [first] [slow] [many] [--rounds 3] [--slow-seconds 20] [--build DIRECTORY]
 //
-// first: the first 2,000 puts of one client. slow: one client at 20 puts a second. many: 64 clients put
-// 20,000 keys, and then a new client process gets them. The default is all three.
+// first: the first 2,000 puts of one client. slow: one client at 20 puts a second, at once and again after
+// 6,000 more puts, as many as five minutes at that rate would bring. many: 64 clients put 20,000 keys, and then
+// a new client process gets them. The default is all three.
 //
 // Every run starts three new servers and a new client process, and the systems alternate. The ratio is the
 // median over the rounds of kvorum's result divided by etcd's. --build measures the nodes of another built
@@ -68,6 +69,12 @@ async function firstPuts(system: System): Promise<Results> {
 
 async function slowRate(system: System): Promise<Results> {
   const load = await openLoad(system, 'put', 1);
+  const first = await pacedPuts(load, 'new');
+  await load.run({ operationsMax: 6_000 });
+  return { ...first, ...(await pacedPuts(load, 'later')) };
+}
+
+async function pacedPuts(load: Load, phase: string): Promise<Results> {
   const latenciesMs: number[] = [];
   while (latenciesMs.length < slowPuts) {
     const [{ p50Ms }] = await Promise.all([load.run({ operationsMax: 1 }), aWhile(slowIntervalMs)]);
@@ -75,8 +82,8 @@ async function slowRate(system: System): Promise<Results> {
   }
   latenciesMs.sort((a, b) => a - b);
   return {
-    '20 puts a second, p50 ms': median(latenciesMs),
-    '20 puts a second, p99 ms': latenciesMs[Math.floor(0.99 * (slowPuts - 1))] ?? NaN,
+    [`20 puts a second, ${phase}, p50 ms`]: median(latenciesMs),
+    [`20 puts a second, ${phase}, p99 ms`]: latenciesMs[Math.floor(0.99 * (slowPuts - 1))] ?? NaN,
   };
 }
 

@@ -1,14 +1,15 @@
 // npm run bench:run -- peers: compares kvorum with another system under the same loads, on this machine.
 //
 //   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N]
-//                              [--ops put,get] [--out DIR]
+//                              [--ops put,get] [--clients 1,64] [--value-bytes N] [--out DIR]
 //
 // --beside: etcd (with a load generator in Go), etcd3 (etcd through that npm client), nats or redis. The last
 // three are driven from Node, as kvorum is. Both systems stay running and are loaded alternately, so both
 // runs of a pair see the same machine conditions. Each load warms up until its rate settles. --quick takes
-// under ten minutes. --keys-max skips loads with more keys, and --ops those of other operations. Writes JSON
-// and SVG files named after the peer (etcd.json, etcd.svg) to DIR. For etcd, run `test/bench/etcd/etcd.sh
-// install` first. ETCD_BIN, NATS_BIN and REDIS_BIN name the directories of programs that are not on PATH.
+// under ten minutes. --keys-max skips loads with more keys, and --ops, --clients and --value-bytes select
+// loads. Writes JSON and SVG files named after the peer (etcd.json, etcd.svg) to DIR. For etcd, run
+// `test/bench/etcd/etcd.sh install` first. ETCD_BIN, NATS_BIN and REDIS_BIN name the directories of programs
+// that are not on PATH.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,6 +19,7 @@ import { describeMachine } from '../../src/cli/bench/report.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { cleanUpAll } from '../e2e/processes.js';
+import { machineName } from './machine.js';
 import { drawRatios } from './plot.js';
 import { rowName, rowOf, type Pair, type Row } from './ratios.js';
 import { startEtcdOfNode, startNats, startRedis } from './node-clients.js';
@@ -32,6 +34,8 @@ const { values } = parseArgs({
     seconds: { type: 'string' },
     'keys-max': { type: 'string', default: '1000000' },
     ops: { type: 'string' },
+    clients: { type: 'string' },
+    'value-bytes': { type: 'string' },
     out: { type: 'string', default: 'bench-peers' },
   },
 });
@@ -83,12 +87,19 @@ function chosenDataSets(): readonly DataSet[] {
   return values.quick ? quickDataSets : dataSets.filter(({ keys }) => keys <= Number(values['keys-max']));
 }
 
+function isSelected(list: string | undefined, value: string | number): boolean {
+  return list?.split(',').includes(String(value)) ?? true;
+}
+
 async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
   const rows: Row[] = [];
   for (const dataSet of chosenDataSets()) {
     const { keys } = dataSet;
     const workloads = dataSet.workloads.filter(
-      ({ operation }) => values.ops?.split(',').includes(operation) ?? true,
+      ({ operation, clients, valueBytes }) =>
+        isSelected(values.ops, operation) &&
+        isSelected(values.clients, clients) &&
+        isSelected(values['value-bytes'], valueBytes),
     );
     if (workloads.length === 0) continue;
     console.error(`filling ${keys} keys`);
@@ -153,8 +164,7 @@ try {
   const kvorum = await startKvorum(version);
   const rows = await measureAll(kvorum, peer);
   const machine = describeMachine();
-  const where = `${machine['cores']} cores, ${machine['processor']}`;
-  const title = `kvorum ${kvorum.version} beside ${peer.name} ${peer.version}, ${where}`;
+  const title = `kvorum ${kvorum.version} beside ${peer.name} ${peer.version}, ${machineName()}`;
   console.log([title, ...tableOf(rows)].join('\n'));
   mkdirSync(values.out, { recursive: true });
   const versions = { kvorum: kvorum.version, [values.beside]: peer.version };

@@ -1,15 +1,18 @@
 // npm run bench:run -- sustained: writes at full speed for a long time, and reports each interval.
 //
 //   npm run bench:run -- sustained [--minutes 30] [--interval-seconds 60] [--clients 256] [--keys 100000]
+//                                  [--build DIRECTORY]
 //
 // Automatic compaction starts after about a minute. From then on the slowest put should stay short, and the
 // memory and disk use should level off. Memory (anonymous RSS) and sizes are those of the largest node.
+// --build measures another built tree.
 
 import { parseArgs } from 'node:util';
 import { memoryOf } from '../../src/cli/bench/processes.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { runLoad } from '../../src/cli/bench/load.js';
-import { cleanUpAll, connectTo, startCluster } from '../e2e/processes.js';
+import { cleanUpAll, connectTo } from '../e2e/processes.js';
+import { startBuild } from './builds.js';
 import { cpuSteal, machineName } from './machine.js';
 import { connectionCount } from './systems.js';
 
@@ -19,6 +22,7 @@ const { values } = parseArgs({
     'interval-seconds': { type: 'string', default: '60' },
     clients: { type: 'string', default: '256' },
     keys: { type: 'string', default: '100000' },
+    build: { type: 'string', default: '.' },
   },
 });
 const intervalSeconds = integerParser(1, 3_600)(values['interval-seconds']);
@@ -54,11 +58,8 @@ async function scrape(endpoints: readonly string[]): Promise<(name: string) => n
 }
 
 try {
-  const { cluster } = await startCluster();
-  const processes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
-  const connections = await Promise.all(
-    Array.from({ length: connectionCount }, () => connectTo(cluster.endpoints)),
-  );
+  const { processes, endpoints } = await startBuild(values.build);
+  const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(endpoints)));
   const workload = { operation: 'put', clients, valueBytes: 256, distribution: 'sequential' } as const;
   const limits = { keys, operationsMax: Infinity, durationMs: intervalSeconds * 1_000, timeoutMs: 30_000 };
   console.log(`${clients} writers over ${keys} keys, ${machineName()}`);
@@ -66,7 +67,7 @@ try {
   for (let interval = 1; interval <= intervals; interval++) {
     const stolenShare = cpuSteal();
     const { operationsPerSecond, p99Ms, maxMs, failed } = await runLoad(connections, workload, limits);
-    const largest = await scrape(cluster.endpoints);
+    const largest = await scrape(endpoints);
     const rssBytes = Math.max(...memoryOf(processes).map(({ rssAnonBytes }) => rssAnonBytes));
     const sizes = [rssBytes, largest('kvorum_db_bytes'), largest('kvorum_log_bytes')];
     printRow([
