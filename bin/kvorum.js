@@ -26,7 +26,7 @@ const isKeyCommand = ['put', 'get', 'delete', 'range', 'count'].includes(argv[0]
 const bundle = join(root, 'dist/bundle', isKeyCommand ? 'keys.cjs' : 'all.cjs');
 
 if (existsSync(main)) {
-  load().then(({ run }) => run(argv), exitWithMessage);
+  failUnlessSettled(load().then(({ run }) => run(argv), exitWithMessage));
 } else {
   process.stderr.write(
     'kvorum: not built yet, dist is missing: run `npm run build` in the package directory\n',
@@ -39,6 +39,20 @@ async function load() {
   // A node writes only to its data directory, and printing the help compiles too little to be worth caching.
   const isCached = argv[0] !== 'start' && !argv.includes('--help') && !argv.includes('-h');
   return isCached ? require('./code-cache.js').requireCached(bundle, argv[0]) : require(bundle);
+}
+
+/**
+ * Exits with 13 if the event loop runs empty while the command is pending, as Node does for a top-level `await`.
+ * Otherwise a bug that loses a promise would look like success to a script.
+ */
+function failUnlessSettled(command) {
+  let isSettled = false;
+  void command.finally(() => (isSettled = true));
+  process.once('beforeExit', () => {
+    process.once('exit', (code) => {
+      if (!isSettled && code === 0) process.exitCode = 13;
+    });
+  });
 }
 
 function isBundleUsable() {

@@ -50,6 +50,15 @@ test('runs a bundle, unless it is missing or, in a clone, older than the modules
   expect(run(['status'])).toBe('modules');
 });
 
+test.each([
+  ['never settles', 'new Promise(() => {})', 13],
+  ['settles once the event loop is idle', `new Promise((end) => process.once('beforeExit', end))`, 0],
+  ['exits by itself', 'new Promise(() => setImmediate(() => process.exit(0)))', 0],
+])('a command that %s gets its exit code', (_name, result, code) => {
+  write('dist/bundle/all.cjs', `exports.run = () => ${result};`);
+  expect(spawnSync(process.execPath, [join(root, 'bin/kvorum.js'), 'start']).status).toBe(code);
+});
+
 describe('the code cache', () => {
   /** Changes the output in the cached bytecode, and keeps the checksum valid unless `isCorrupt`. */
   function alterCache(isCorrupt = false): void {
