@@ -1,4 +1,4 @@
-# Build from the root of the installed package, or of a clone after `npm ci`:
+# Build from the root of the installed package, or of a clone after `npm ci` or `npm run build`:
 #   docker build --file deploy/Dockerfile --tag kvorum:0.2.0 .
 ARG NODE_IMAGE=node:20-bookworm-slim
 

@@ -30,15 +30,17 @@ const originalUrls = {
  * Turns imports of external modules into `require` calls. The bundler would move the imports to the top of the
  * bundle, where every command would load LevelDB and HTTP/2. It relies on tsc's layout of one import per line.
  */
-const externalsInPlace = {
-  name: 'externals-in-place',
-  transform(code, id) {
-    if (!id.startsWith(dist)) return null;
-    return code.replace(/^import (?:\* as )?(.+) from '(.+)';$/gm, (line, names, from) =>
-      isExternal(from) ? `const ${names.replaceAll(' as ', ': ')} = require('${from}');` : line,
-    );
-  },
-};
+function externalsInPlace(external) {
+  return {
+    name: 'externals-in-place',
+    transform(code, id) {
+      if (!id.startsWith(dist)) return null;
+      return code.replace(/^import (?:\* as )?(.+) from '(.+)';$/gm, (line, names, from) =>
+        external(from) ? `const ${names.replaceAll(' as ', ': ')} = require('${from}');` : line,
+      );
+    },
+  };
+}
 
 /** Imports one command group of cli/main.js statically, which loads faster, and leaves out the others. */
 function onlyGroup(group) {
@@ -52,13 +54,13 @@ function onlyGroup(group) {
   };
 }
 
-function bundle(plugins) {
+function bundle(plugins, external) {
   return build({
     input: main,
     cwd: root,
     platform: 'node',
-    external: isExternal,
-    plugins: [originalUrls, externalsInPlace, ...plugins],
+    external,
+    plugins: [originalUrls, externalsInPlace(external), ...plugins],
     // ws would search the disk for two optional native addons at every start.
     transform: { define: { 'process.env.WS_NO_BUFFER_UTIL': '1', 'process.env.WS_NO_UTF_8_VALIDATE': '1' } },
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
@@ -93,7 +95,11 @@ function licensesOf(chunks) {
 
 rmSync(target, { recursive: true, force: true });
 // Scripts run the key commands in loops, so these get a bundle without the server and the other commands.
-const [keys, all] = await Promise.all([bundle([onlyGroup('./commands/keys.js')]), bundle([])]);
+const [keys, all] = await Promise.all([
+  bundle([onlyGroup('./commands/keys.js')], isExternal),
+  // Nodes expose ws to unauthenticated connections, so an update of the installed ws must reach them.
+  bundle([], (name) => name === 'ws' || isExternal(name)),
+]);
 mkdirSync(target);
 writeFileSync(join(target, 'licenses.txt'), licensesOf([keys, all]).join('\n'));
 writeFileSync(join(target, 'keys.cjs'), keys.code);
