@@ -101,6 +101,15 @@ test.each<[string, Changes, RegExp[]]>([
     { metrics: { ...syncs(1e6, 1_000), ...delay(1.5) } },
     [/^critical fsync n1 completed no fsync.*CPU starvation.* 1\.5 s Check CPU/],
   ],
+  [
+    'slow fsyncs since the start, and a recent event-loop delay',
+    {
+      metrics: { ...syncs(10, 2, 10), ...delay(0.18) },
+      node: { earlier: samplesOf(syncs(10, 2, 10)) },
+      rest: { probe: { writes: 0 } },
+    },
+    [/^warning fsync n1 the disk is slow: .* since its start/],
+  ],
   ['an event-loop delay with fast fsyncs', { metrics: delay(0.18) }, []],
   ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
@@ -193,7 +202,9 @@ test.each<[string, Changes, RegExp[]]>([
   [
     'a bootstrap that waits for members',
     { all: down, node: { isBootstrapping: true } },
-    [/^critical members null .*bootstrap waits for members .*: n2:7401, n3:7401 Start every member/],
+    [
+      /^critical members null .*bootstrap waits for members .*: n2:7401, n3:7401 For a new cluster, start every member.*lost their data/,
+    ],
   ],
   [
     'a bootstrap that waits although all endpoints respond',

@@ -35,10 +35,12 @@ function checkBootstrap({ nodes }: Observation): CheckResult {
       ? 'members that are not among the endpoints, or that cannot reach each other'
       : `members that have not started or do not respond: ${missing.join(', ')}`;
   const advice =
-    'Start every member of the cluster file, because a majority is not enough to bootstrap. Each running node logs the members that it waits for (formingWaits).';
+    'For a new cluster, start every member of the cluster file, because a majority is not enough to bootstrap. Each running node logs the members that it waits for (formingWaits). If the cluster has run before, the responding nodes have lost their data: check their --data-dir and volumes first.';
   return {
     summary,
-    problems: [critical(`the cluster is new, and its bootstrap waits for ${awaited}`, advice)],
+    problems: [
+      critical(`the responding nodes have no cluster data, and their bootstrap waits for ${awaited}`, advice),
+    ],
   };
 }
 

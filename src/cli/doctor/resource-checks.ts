@@ -70,7 +70,8 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
     const hasSlowTail = slowCount > Math.max(1, count / 100);
     if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
     const syncs = `the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
-    const starvation = starvationOf(metrics, Math.max(meanMs, slowSyncMs));
+    // The event-loop delay is recent, so it cannot explain the fsyncs since the start.
+    const starvation = isRecent ? starvationOf(metrics, Math.max(meanMs, slowSyncMs)) : undefined;
     const problem = meanMs > meanSyncMsCritical ? critical : warning;
     if (starvation === undefined)
       return { measured, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
