@@ -241,7 +241,7 @@ describe('a member added to', () => {
 
   beforeAll(() => {
     failed = filesThatFail(root, cases);
-  }, 300_000);
+  });
 
   test.each(cases)('$name causes a compile error in every file that must handle it', ({ marker, places }) => {
     expect([...(failed.get(marker) ?? [])].sort()).toEqual(expect.arrayContaining([...places]));

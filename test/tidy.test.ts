@@ -246,6 +246,8 @@ function checkWaiting({ path, tree }: Source): string[] {
     }
     if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called))
       complain(node, 'a wait with its own timeout: use until');
+    if (/^(before|after)(All|Each)$/.test(called) && node.arguments.length > 1)
+      complain(node, 'a limit of its own');
     if (/^(test|it)\b/.test(called) && (isLimit(limit) || /Ms$/.test(limit?.getText() ?? ''))) {
       complain(node, 'a limit of its own');
     }
@@ -368,6 +370,7 @@ describe('the rules detect violations', () => {
     ['test/a.ts', "test('a', { timeout: 60_000 }, () => undefined);", 'a limit of its own'],
     ['test/a.ts', "it.each([1])('a', () => undefined, 60_000);", 'a limit of its own'],
     ['test/a.ts', "it('a', () => undefined, timeoutMs);", 'a limit of its own'],
+    ['test/a.ts', 'beforeAll(() => undefined, 60_000);', 'a limit of its own'],
     ['test/a.ts', 'export const config = { testTimeout: 60_000 };', 'a limit of its own'],
     ['test/a.ts', 'await vi.waitFor(() => undefined);', 'a wait with its own timeout'],
     ['test/a.ts', 'expect(performance.now() - before).toBeLessThan(1_000);', 'an upper bound of time'],
