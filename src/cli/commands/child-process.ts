@@ -3,7 +3,6 @@
 // if the lock is lost.
 
 import { once } from 'node:events';
-import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Term } from '../../client/index.js';
 import { Supervisor } from '../children/supervisor.js';
 import { escapeKey } from '../terminal/escapes.js';
@@ -44,11 +43,11 @@ export async function runWhileHeld(
     // Wait before removing the handlers, so that forwarded signals and the loss of the lock still reach the
     // remaining processes.
     await supervisor[Symbol.asyncDispose]();
-    // A Ctrl-C that the command has handled can be reported just after the command's exit. It must not replace
-    // the command's exit code.
-    await nextTick();
     term.signal.removeEventListener('abort', stop);
-    interruption.forwardTo(undefined);
+    // A Ctrl-C that the command has handled can be reported at any time after the command's exit, and must not
+    // replace its exit code. After a loss, however, `elect` campaigns again and must stay interruptible.
+    if (term.isHeld) interruption.finish();
+    else interruption.forwardTo(undefined);
   }
 }
 

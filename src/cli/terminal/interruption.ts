@@ -47,6 +47,14 @@ export class Interruption {
   }
 
   /**
+   * For when only cleanup remains. The next signal then neither aborts nor changes the exit code, and a second
+   * one still kills the process.
+   */
+  finish(): void {
+    this.#receiver = () => this.close();
+  }
+
+  /**
    * If a SIGTERM was forwarded to the child command, applies it to this process too. The sender of that
    * signal does not want another command to start.
    */
