@@ -191,3 +191,12 @@ test('idempotency records need no grant, are separate for each user, and are swe
   http.apiOf(http.cluster.leader);
   await http.cluster.waitFor(async () => (await records()) === 0, { timeoutMs: 10_000 });
 });
+
+test('clients that must retry a login get different delays of 1 to 8 seconds', async () => {
+  const guess = () => send('POST /login {"user":"guessed","password":"wrong"}', {});
+  for (let failures = 0; failures < 5; failures++) expect((await guess()).status).toBe(401);
+  const responses = await Promise.all(Array.from({ length: 100 }, guess));
+  expect(responses.filter(({ status, json }) => status !== 429 || json.retryable !== true)).toEqual([]);
+  const delays = new Set(responses.map(({ headers }) => headers['retry-after']));
+  expect([...delays].sort()).toEqual(['1', '2', '3', '4', '5', '6', '7', '8']);
+});

@@ -140,9 +140,9 @@ export class Logins {
       }
       const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
       this.isHashing = true;
-      this.hasher(frame.password, saltOf(stored), (hash) =>
-        timers.defer(() => this.hashed(login, stored, hash)),
-      );
+      const done = (hash: ByteString | undefined): void =>
+        void timers.defer(() => this.hashed(login, stored, hash));
+      this.hasher(frame.password, saltOf(stored), done, this.waiting.length > 0);
     }
   }
 

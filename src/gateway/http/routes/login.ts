@@ -1,17 +1,21 @@
 // `POST` and `DELETE /v1/login`: exchange a password for a bearer token, and end that login.
 
 import { z } from 'zod';
+import type { Entropy } from '../../../base/env.js';
+import { KvorumError } from '../../../base/errors.js';
 import { addressOf } from '../../../base/http.js';
 import { tokenIdOf } from '../../../certificates/tokens.js';
 import { asUnauthenticated } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
-import { invalid } from '../problem.js';
-import { jsonReply } from '../reply.js';
+import { invalid, problemOf, problemReply } from '../problem.js';
+import { jsonReply, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
 import { count, named } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
+/** Twice the time in which the leader checks the logins that one address can queue. */
+const retryAfterSecondsMax = 8;
 
 const credentials = named('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
 const tokenId = z.string().describe('Identifies the token. It is not secret.');
@@ -24,6 +28,12 @@ const login = named(
     expiresMs: count.describe('In Unix milliseconds.'),
   }),
 );
+
+/** The delay is random, or the clients of a burst would all retry at the same time and delay other requests. */
+function retryLater(error: KvorumError, entropy: Entropy): Reply {
+  const [random = 0] = entropy.bytes(1);
+  return problemReply(problemOf(error), { 'retry-after': String(1 + (random % retryAfterSecondsMax)) });
+}
 
 export const loginRoutes: readonly Route[] = [
   route({
@@ -39,10 +49,14 @@ export const loginRoutes: readonly Route[] = [
       401: { description: 'The user name or the password is wrong.' },
     },
     async handle({ backend, request, json: { user, password } }) {
-      const { token, expiresMs } = await backend
-        .login(user, password, addressOf(request.remote))
-        .catch(asUnauthenticated);
-      return jsonReply({ token, id: tokenIdOf(token), user, expiresMs });
+      try {
+        const { token, expiresMs } = await backend.login(user, password, addressOf(request.remote));
+        return jsonReply({ token, id: tokenIdOf(token), user, expiresMs });
+      } catch (error) {
+        return KvorumError.is(error, 'OVERLOADED')
+          ? retryLater(error, backend.env.entropy)
+          : asUnauthenticated(error);
+      }
     },
   }),
   route({

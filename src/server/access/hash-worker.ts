@@ -1,0 +1,22 @@
+// The worker thread of low-priority-hasher.ts. It hashes one password per message, and exits when it is idle.
+
+import { constants, getPriority, setPriority } from 'node:os';
+import { parentPort } from 'node:worker_threads';
+import { hashPasswordSync } from '../../certificates/passwords.js';
+
+export interface HashRequest {
+  readonly password: Uint8Array;
+  readonly salt: Uint8Array;
+}
+
+/** The thread yields to the event loop, but still gets about a tenth of a core that it shares with it. */
+const niceIncrement = 10;
+const idleMs = 5_000;
+
+// On Linux, a priority belongs to the calling thread.
+setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + niceIncrement));
+const idle = setTimeout(() => parentPort?.close(), idleMs);
+parentPort?.on('message', ({ password, salt }: HashRequest) => {
+  parentPort?.postMessage(hashPasswordSync(password, salt));
+  idle.refresh();
+});

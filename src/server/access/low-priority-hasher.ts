@@ -1,0 +1,49 @@
+// Hashes passwords on a worker thread with a low CPU priority. A burst of logins keeps one core busy, and at the
+// normal priority, requests would wait for that core. The thread pool cannot be used, because it syncs the log.
+
+import { Worker } from 'node:worker_threads';
+import type { ByteString } from '../../base/bytes.js';
+import type { HashRequest } from './hash-worker.js';
+
+export class LowPriorityHasher {
+  /** On other systems, a thread cannot lower its priority without lowering that of the process. */
+  private isAvailable = process.platform === 'linux';
+  private worker: Worker | undefined;
+  private resolve: ((hash: ByteString | undefined) => void) | undefined;
+
+  /** Resolves with `undefined` if the worker is busy, cannot run, or exits first. */
+  hash(password: Uint8Array, salt: Uint8Array): Promise<ByteString | undefined> {
+    const worker =
+      this.isAvailable && this.resolve === undefined ? (this.worker ??= this.start()) : undefined;
+    if (worker === undefined) return Promise.resolve(undefined);
+    // Posting a view would copy its whole buffer, which holds other requests.
+    worker.postMessage({
+      password: new Uint8Array(password),
+      salt: new Uint8Array(salt),
+    } satisfies HashRequest);
+    worker.ref();
+    return new Promise((resolve) => (this.resolve = resolve));
+  }
+
+  private start(): Worker | undefined {
+    try {
+      return new Worker(new URL('./hash-worker.js', import.meta.url))
+        .on('message', (hash: ByteString) => this.settle(hash))
+        .on('error', () => (this.isAvailable = false))
+        .on('exit', () => {
+          this.worker = undefined;
+          this.settle(undefined);
+        });
+    } catch {
+      // Node's permission model can forbid workers.
+      this.isAvailable = false;
+      return undefined;
+    }
+  }
+
+  private settle(hash: ByteString | undefined): void {
+    this.worker?.unref();
+    this.resolve?.(hash);
+    this.resolve = undefined;
+  }
+}

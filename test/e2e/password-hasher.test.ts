@@ -1,0 +1,53 @@
+// The thread that hashes passwords during a burst of logins. A worker needs the compiled modules in dist.
+
+import { readdirSync } from 'node:fs';
+import { constants, getPriority } from 'node:os';
+import { expect, test } from 'vitest';
+import { hashPasswordSync } from '../../src/certificates/passwords.js';
+import * as source from '../../src/server/access/password-hashers.js';
+import { until } from '../waiting.js';
+
+const compiledUrl = new URL('../../dist/server/access/password-hashers.js', import.meta.url);
+const compiled = (await import(compiledUrl.href)) as typeof source;
+const salt = new Uint8Array(16).fill(7);
+const ownPriority = getPriority();
+
+async function expectHash(hasher: source.PasswordHasher, text: string, isBurst: boolean) {
+  const password = Buffer.from(text);
+  const hash = await new Promise((resolve) => hasher(password, salt, resolve, isBurst));
+  expect(hash).toBe(hashPasswordSync(password, salt));
+}
+
+function lowPriorityThreads() {
+  return readdirSync('/proc/self/task').filter((id) => {
+    try {
+      return getPriority(Number(id)) > ownPriority;
+    } catch {
+      // The thread has exited.
+      return false;
+    }
+  }).length;
+}
+
+test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIORITY_LOW)(
+  'only a burst starts a thread with a low priority, which exits when it is idle',
+  async () => {
+    const hasher = compiled.createThreadHasher();
+    await expectHash(hasher, 'alone', false);
+    expect(lowPriorityThreads()).toBe(0);
+
+    await Promise.all(['first', 'second'].map((text) => expectHash(hasher, text, true)));
+    expect([lowPriorityThreads(), getPriority()]).toEqual([1, ownPriority]);
+
+    await until(() => lowPriorityThreads() === 0, 'the exit of the thread');
+    await expectHash(hasher, 'next burst', true);
+    expect(lowPriorityThreads()).toBe(1);
+  },
+);
+
+test('the thread pool takes over if the worker cannot start', async () => {
+  // There is no hash-worker.js beside the source files.
+  const hasher = source.createThreadHasher();
+  await expectHash(hasher, 'first', true);
+  await expectHash(hasher, 'second', true);
+});
