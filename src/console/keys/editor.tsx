@@ -2,7 +2,7 @@
 // written meanwhile, both versions are shown.
 
 import type { VNode } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { putCall, type Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
 import { editableText, parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
@@ -25,7 +25,7 @@ const notHex = 'The text is not hex: write each byte as two digits from 0 to f.'
 export function Editor({ id, draft, current = draft.base }: EditorProps): VNode {
   const [problem, setProblem] = useState<string | undefined>(undefined);
   const form = useRef<HTMLDivElement>(null);
-  useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
+  useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   const hasConflict = current?.modRevision !== draft.base?.modRevision;
   const review = (): void => setProblem(proposeSave(id, draft, current));
   const onKeyDown = (event: KeyboardEvent): void => {

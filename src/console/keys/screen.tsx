@@ -1,7 +1,7 @@
 // The keys screen: a search field and the tree, beside the selected key or directory.
 
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { self } from '../data/session.js';
@@ -78,8 +78,9 @@ export function PrefixField(props: {
 }): VNode {
   const { label, prefix, opensKey } = props;
   const [text, setText] = useState(showKey(prefix));
-  useEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : showKey(prefix))), [prefix]);
-  useEffect(() => {
+  // Ordinary effects run after the next paint. A key or the timer could come first and use outdated text.
+  useLayoutEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : showKey(prefix))), [prefix]);
+  useLayoutEffect(() => {
     if (parseKey(text) === prefix) return undefined;
     const timer = setTimeout(
       () => setParameters({ ...nothingSelected, prefix: parseKey(text) }, 'replace'),

@@ -1,7 +1,7 @@
 // The small components that all screens share.
 
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Loaded } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
 import { encode, showKey, visibleLines } from '../text/bytes.js';
@@ -186,10 +186,14 @@ export function Dialog({
   children,
 }: Parent & { readonly title: string; readonly onClose: () => void }): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     dialog.current?.showModal();
-    return () => void setTimeout(() => opener?.focus());
+    const restoreFocus = (): void => {
+      // The user may already be typing in another field.
+      if (document.activeElement === document.body) opener?.focus();
+    };
+    return () => void setTimeout(restoreFocus);
   }, []);
   return (
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
