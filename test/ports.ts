@@ -4,8 +4,8 @@
 import { randomInt } from 'node:crypto';
 import { takenPort } from '../src/cli/local-cluster.js';
 
-/** Above 10080, which `fetch` and browsers refuse, and below the ephemeral range. */
-const [portMin, portMax] = [10_100, 32_000];
+/** Above 10080, which `fetch` and browsers refuse, and below the ports that `chaos` and `bench` choose. */
+const [portMin, portMax] = [10_100, 22_000];
 const triesMax = 100;
 
 const worker = process.env['VITEST_POOL_ID'];

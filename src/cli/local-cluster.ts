@@ -247,7 +247,7 @@ export class LocalCluster {
  */
 export async function freePorts(count: number): Promise<number[]> {
   for (let tries = 0; tries < portTriesMax; tries++) {
-    const first = randomInt(10_000, 32_000);
+    const first = randomInt(22_000, 32_000);
     const ports = Array.from({ length: count }, (_, i) => first + i);
     if ((await takenPort(ports)) === undefined) return ports;
   }

@@ -15,6 +15,7 @@ import {
   type CommandResult,
   type RunningCommand,
 } from './processes.js';
+import { retryWhileUnresponsive } from './unresponsive.js';
 
 export interface RunningNode {
   readonly name: string;
@@ -101,7 +102,7 @@ export class ChangingCluster {
 
   /** Like `change`, but throws if the command fails. */
   async mustChange(...parts: readonly string[]): Promise<void> {
-    const { code, stderr } = await this.change(...parts);
+    const { code, stderr } = await retryWhileUnresponsive(() => this.change(...parts));
     if (code !== 0) throw new Error(`kvorum member ${parts.join(' ')}: ${stderr}`);
   }
 

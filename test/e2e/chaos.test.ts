@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { checkLinearizability } from '../../src/sim/checkers/clients/linearizability.js';
 import { parseHistory } from '../../src/sim/history/file.js';
 import type { ChaosPlan } from '../../src/chaos/plan.js';
-import { until } from '../waiting.js';
+import { AbortWait, until } from '../waiting.js';
 import {
   agreedStatus,
   commandPath,
@@ -135,24 +135,17 @@ describe('kvorum chaos', () => {
   test.each(['loss', 'rescue'])(
     'the first cluster ends with %s, and the recovered data is verified',
     async (last) => {
-      const out = join(temporaryDirectory(), 'out');
-      const flags = [
-        '--seconds',
-        '14',
-        '--seed',
-        '3',
-        '--faults',
-        `kill,${last}`,
-        '--mirror',
-        '--out',
-        out,
-        '--json',
-      ];
-      const result = await runCommand(['chaos', ...flags]);
-      expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
-      const { checks } = JSON.parse(readFileSync(join(out, 'verdict.json'), 'utf8')) as {
-        checks: { name: string; result: string; words: string }[];
-      };
+      const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
+      // On a busy machine, a run can end before any key was read under a live lease.
+      const checks = await until(async () => {
+        const out = join(temporaryDirectory(), 'out');
+        const result = await runCommand(['chaos', ...flags, '--out', out]);
+        if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
+        const verdict = JSON.parse(readFileSync(join(out, 'verdict.json'), 'utf8')) as {
+          checks: { name: string; result: string; words: string }[];
+        };
+        return verdict.checks.find(({ name }) => name === 'leases')?.result !== 'skipped' && verdict.checks;
+      }, 'a run that checks leases');
       const restored = checks.find(({ name }) => name === 'restored');
       expect(restored?.result, restored?.words).toBe('holds');
       expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);

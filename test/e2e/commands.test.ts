@@ -299,7 +299,11 @@ describe('status', () => {
     const { environment } = shared;
     const areAllThere = ({ stdout }: CommandResult): boolean =>
       !/unreachable|"reachable": ?false/.test(stdout);
-    const text = await runUntil(['status'], { environment }, areAllThere);
+    const text = await runUntil(
+      ['status'],
+      { environment },
+      (result) => areAllThere(result) && result.stdout.includes('leader'),
+    );
     expect(text.stderr).toBe('');
     for (const word of ['n1', 'n2', 'n3', 'leader', 'follower']) expect(text.stdout).toContain(word);
     const json = await runUntil(['status', '--json'], { environment }, areAllThere);
@@ -418,7 +422,9 @@ describe('the command-line reference', () => {
     const kindsOf = (document: Record<string, unknown>): string[] =>
       Object.entries(document).map(([name, value]) => `${name}: ${value === null ? 'null' : typeof value}`);
     for (const { parts, expected } of examples) {
-      const { stdout } = await kvorum(parts);
+      const { stdout } = await (parts[0] === 'upgrade'
+        ? runUntil(parts, { environment: shared.environment })
+        : kvorum(parts));
       const [first = ''] = stdout.split('\n');
       expect(kindsOf(JSON.parse(first) as Record<string, unknown>), parts.join(' ')).toEqual(
         kindsOf(expected),

@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
 import { NodeHttp } from '../../src/cli/doctor/node-http.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
 import { startAilingCluster, type AilingCluster } from './ailing-cluster.js';
@@ -53,7 +54,11 @@ test('a user without grants finds the slow disk, the full disk and the expiring 
     'every node to enforce access control',
   );
   const anonymous = { ...cluster.environment, KVORUM_CERT: '', KVORUM_CERT_KEY: '' };
-  expect(await runCommand(['doctor'], { environment: anonymous })).toMatchObject({ code: 7, stdout: '' });
+  const denied = await until(async () => {
+    const result = await runCommand(['doctor'], { environment: anonymous });
+    return result.code !== exitCodes.unavailable && result;
+  }, 'a node to respond');
+  expect(denied).toMatchObject({ code: 7, stdout: '' });
 
   const expected = ['fsync n3', 'disk-space n2', 'certificates n1'];
   const found = await untilFinds(expected, { ...anonymous, KVORUM_TOKEN: token }, ranEveryCheck);

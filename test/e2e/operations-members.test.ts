@@ -16,6 +16,7 @@ import {
   untilPrints,
   type RunningCommand,
 } from './processes.js';
+import { retryWhileUnresponsive } from './unresponsive.js';
 
 const page = readFileSync(join(root, 'docs/operations/membership.md'), 'utf8');
 
@@ -80,7 +81,9 @@ test('the commands of docs/operations/membership.md replace, grow, shrink, move 
       nodes.set(name, node);
       await untilPrints(node, /listens on/);
     } else {
-      const { code, stdout, stderr } = await runCommand(args.slice(2), { environment });
+      const { code, stdout, stderr } = await retryWhileUnresponsive(() =>
+        runCommand(args.slice(2), { environment }),
+      );
       expect(code, `${line}\n${stderr}`).toBe(0);
       if (what === 'token') token = stdout.trim();
     }

@@ -41,6 +41,8 @@ test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIO
 
     await until(() => lowPriorityThreads() === 0, 'the exit of the thread');
     await expectHash(hasher, 'next burst', true);
+    // The first hash can have gone to the thread pool, if the exit of the old thread was not yet reported.
+    await expectHash(hasher, 'last', true);
     expect(lowPriorityThreads()).toBe(1);
   },
 );

@@ -12,6 +12,7 @@ import {
   untilAllCaughtUp,
   type TestCluster,
 } from './processes.js';
+import { retryWhileUnresponsive } from './unresponsive.js';
 
 afterEach(cleanUpAll);
 
@@ -46,7 +47,7 @@ test('kvorum scrub reports a corrupt node, which repairs itself from its peers',
   await writeMarker(shared);
   expect(corrupt(shared, 'db/history', /\.ldb$/)).toBe(true);
 
-  const found = await scrub();
+  const found = await retryWhileUnresponsive(scrub);
   expect(found.stdout, found.stderr).toMatch(
     /^n1: intact.*\nn2: intact.*\nn3: corrupt: .*in history, .*checksum\n$/,
   );
@@ -57,7 +58,7 @@ test('kvorum scrub reports a corrupt node, which repairs itself from its peers',
   cluster.start('n3');
   await untilAllCaughtUp(cluster, client);
   await agreedStatus(client);
-  const repaired = await scrub('--node', 'n3', '--json');
+  const repaired = await retryWhileUnresponsive(() => scrub('--node', 'n3', '--json'));
   expect(JSON.parse(repaired.stdout), repaired.stderr).toMatchObject({
     node: 'n3',
     intact: true,

@@ -144,8 +144,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
   });
 
   test('partitions the leader that served the page, and shows the election of a new one', async () => {
-    const leader = await currentLeader(kv);
     const { term } = await kv.status();
+    const leader = await currentLeader(kv);
     await open(`http://${dev.endpoints[Number(leader.slice(1)) - 1]}/console/`);
     let isWriting = true;
     const writing = until(() => kv.put('visits', 'one more').then(() => !isWriting), 'the end of the writes');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parseClusterConfig } from '../../src/server/index.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
-import { cleanUpAll, startCluster, startProgram } from '../e2e/processes.js';
+import { cleanUpAll, startCluster, startProgram, steadyLeader } from '../e2e/processes.js';
 import { until } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 
@@ -15,7 +15,7 @@ const page = readPage('guides/http.md');
 
 describeWithProgram('curl', 'the HTTP examples', () => {
   test('print what the guide and the README show', async () => {
-    const { cluster } = await startCluster();
+    const { cluster } = await startCluster(steadyLeader);
     const ports = cluster.endpoints.map((endpoint) => endpoint.split(':')[1] ?? '');
     const run = (script: string) =>
       startProgram('sh', [

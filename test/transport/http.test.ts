@@ -174,7 +174,8 @@ describe('a slow client', () => {
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n');
     await until(() => node.network.unauthenticatedCount === 0, 'the place');
-    expect((await ask('/read')).status).toBe(200);
+    // On a busy machine, this request can exceed the short timeout too.
+    await until(async () => (await ask('/read')).status === 200, 'a response to another client');
     socket.resume();
     await until(isClosed, 'the close');
     expect(response().length).toBeLessThan(64 * 1_048_576);

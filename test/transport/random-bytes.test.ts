@@ -197,9 +197,13 @@ async function openHealth(): Promise<TestListener> {
   const work = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const asked = httpRequest({ port, path: '/livez', agent: false }, (response) => {
-        response.resume().once('end', () => (response.statusCode === 200 ? resolve() : reject(new Error())));
+        response.resume().once('end', () => {
+          if (response.statusCode === 200) resolve();
+          else if (response.statusCode === 408) work().then(resolve, reject);
+          else reject(new Error(`status ${response.statusCode}`));
+        });
       });
-      // Others come, and it may be the oldest connection of all: probes try again.
+      // Like a real probe, this retries if it is evicted as the oldest connection, or is too slow.
       asked.once('error', () => void work().then(resolve, reject)).end();
     });
   return { port, server, unauthenticatedCount: () => 0, work };

@@ -8,6 +8,7 @@ import type { KvorumClient } from '../../../src/client/index.js';
 import { blocksOf, readPage } from '../../e2e/doc-examples.js';
 import { cleanUpAll, connectTo, runCommand, temporaryDirectory } from '../../e2e/processes.js';
 import { freePorts } from '../../ports.js';
+import { retryWhileUnresponsive } from '../../e2e/unresponsive.js';
 import { until } from '../../waiting.js';
 import { describeWithProgram } from '../programs.js';
 import { render } from './chart.js';
@@ -121,7 +122,9 @@ describeWithProgram('helm', 'the pods of the chart', (helm) => {
   });
 
   test('a removed member exits with 9, also when it is restarted', async () => {
-    const { code, stderr } = await pods.exec(0, ['member', 'remove', 'kvorum-2']);
+    const { code, stderr } = await retryWhileUnresponsive(() =>
+      pods.exec(0, ['member', 'remove', 'kvorum-2']),
+    );
     expect(code, stderr).toBe(0);
     expect((await pods.exited(2))?.code).toBe(9);
     expect((await pods.start(2).result).code).toBe(9);

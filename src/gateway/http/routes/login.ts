@@ -14,7 +14,7 @@ import { count, named } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
-/** Twice the time in which the leader checks the logins that one address can queue. */
+/** About twice the time in which an idle leader checks the logins that one address can queue. */
 const retryAfterSecondsMax = 8;
 
 const credentials = named('Credentials', z.strictObject({ user: z.string(), password: z.string() }));

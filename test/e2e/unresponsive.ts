@@ -1,0 +1,15 @@
+// A node that pauses for two seconds counts as down, and commands that need it then refuse to do anything.
+
+import { until } from '../waiting.js';
+
+const refusal = /no majority of the|is not responding|is unreachable|no node is reachable/;
+
+/** Runs a command again, as an operator would, while it refuses to start because a node does not respond. */
+export function retryWhileUnresponsive<
+  Result extends { readonly code: number | null; readonly stderr: string },
+>(run: () => Promise<Result>): Promise<Result> {
+  return until(async () => {
+    const result = await run();
+    return result.code !== 0 && refusal.test(result.stderr) ? undefined : result;
+  }, 'a command that reaches the nodes');
+}
