@@ -180,7 +180,7 @@ describe('an installed package', () => {
     expect(namesIn(read('licenses.txt'), /^## (\S+) \d\S* \(/gm)).toEqual(expect.arrayContaining(inlined));
     const required = namesIn(code, /\b(?:require|import)\("(.+?)"\)/g).filter((name) => !isBuiltin(name));
     // msgpackr works without its optional addon.
-    expect(required).toEqual(['@bufbuild/protobuf', 'level', 'msgpackr-extract']);
+    expect(required).toEqual(['@bufbuild/protobuf', 'level', 'msgpackr-extract', 'ws']);
   });
 
   test('loads no server-only dependency for a client', () => {
