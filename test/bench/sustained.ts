@@ -5,13 +5,17 @@
 //
 // Automatic compaction starts after about a minute. From then on the slowest put should stay short, and the
 // memory and disk use should level off. Memory (anonymous RSS) and sizes are those of the largest node.
-// --build measures another built tree.
+// `sync ms` is the slowest of the benchmark's own small synced writes, ten a second, on the same file system.
+// No put can be faster than the disk is at that moment. --build measures another built tree.
 
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { memoryOf } from '../../src/cli/bench/processes.js';
 import { integerParser } from '../../src/cli/terminal/options.js';
 import { runLoad } from '../../src/cli/bench/load.js';
-import { cleanUpAll, connectTo } from '../e2e/processes.js';
+import { cleanUpAll, connectTo, temporaryDirectory } from '../e2e/processes.js';
+import { aWhile } from '../waiting.js';
 import { startBuild } from './builds.js';
 import { cpuSteal, machineName } from './machine.js';
 import { connectionCount } from './systems.js';
@@ -35,6 +39,7 @@ const head = [
   'puts/s',
   'p99 ms',
   'max ms',
+  'sync ms',
   'failed',
   'term',
   'RSS MiB',
@@ -57,7 +62,26 @@ async function scrape(endpoints: readonly string[]): Promise<(name: string) => n
     Math.max(...pages.map((page) => Number(new RegExp(`^${name} (.+)$`, 'm').exec(page)?.[1])));
 }
 
+/** The slowest synced write of one byte until `end` settles. */
+async function slowestSyncMs(path: string, end: Promise<unknown>): Promise<number> {
+  const over = new AbortController();
+  const stop = (): void => over.abort();
+  end.then(stop, stop);
+  const file = await open(path, 'w');
+  let slowestMs = 0;
+  while (!over.signal.aborted) {
+    const startedMs = performance.now();
+    await file.write('x', 0);
+    await file.datasync();
+    slowestMs = Math.max(slowestMs, performance.now() - startedMs);
+    await aWhile(100);
+  }
+  await file.close();
+  return slowestMs;
+}
+
 try {
+  const probePath = join(temporaryDirectory(), 'probe');
   const { processes, endpoints } = await startBuild(values.build);
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(endpoints)));
   const workload = { operation: 'put', clients, valueBytes: 256, distribution: 'sequential' } as const;
@@ -66,12 +90,24 @@ try {
   printRow(head);
   for (let interval = 1; interval <= intervals; interval++) {
     const stolenShare = cpuSteal();
-    const { operationsPerSecond, p99Ms, maxMs, failed } = await runLoad(connections, workload, limits);
+    const load = runLoad(connections, workload, limits);
+    const [{ operationsPerSecond, p99Ms, maxMs, failed }, syncMs] = await Promise.all([
+      load,
+      slowestSyncMs(probePath, load),
+    ]);
     const largest = await scrape(endpoints);
     const rssBytes = Math.max(...memoryOf(processes).map(({ rssAnonBytes }) => rssAnonBytes));
     const sizes = [rssBytes, largest('kvorum_db_bytes'), largest('kvorum_log_bytes')];
     printRow([
-      ...[interval * intervalSeconds, operationsPerSecond, p99Ms, maxMs, failed, largest('kvorum_raft_term')],
+      ...[
+        interval * intervalSeconds,
+        operationsPerSecond,
+        p99Ms,
+        maxMs,
+        syncMs,
+        failed,
+        largest('kvorum_raft_term'),
+      ],
       ...sizes.map((bytes) => bytes / mebibyte),
       100 * stolenShare(),
     ]);
