@@ -284,13 +284,13 @@ export class Machine {
   }
 
   private startJoining(process: VirtualProcess, order: JoinArguments): void {
-    const { context, address } = this;
+    const { context, address, software } = this;
     this.process = process;
     const joining: JoiningProcess = {
       process,
       disk: this.disk.attach(process),
       network: context.network,
-      own: { address, formatLevelMax: this.software.formatLevelMax },
+      own: { address, formatLevelMax: software.formatLevelMax },
       joined: ({ nodeId, name }) => {
         if (!this.hasJoined) context.count('node joined');
         this.hasJoined = true;
@@ -302,13 +302,13 @@ export class Machine {
         this.isGone = isFinalRejection(error);
         this.endAfterEvent(process, 'kill');
       },
-      failed: (error) => this.onStopped(process, error),
+      failed: (error) => this.onStopped(process, software, error),
     };
     joinFrom(joining, order);
   }
 
   private startAsFounder(process: VirtualProcess, { members, backup }: BootstrapOptions): void {
-    const { name, address, context } = this;
+    const { name, address, context, software } = this;
     const run = (): void => this.run(process, { nodeId: name, name, members });
     if (backup === undefined) return run();
     this.process = process;
@@ -316,12 +316,12 @@ export class Machine {
       process,
       disk: this.disk.attach(process),
       stores: this.stores.attach(process),
-      software: this.software,
+      software,
       own: { nodeId: name, address },
       members,
       restored: (store) => context.restored(store),
       done: run,
-      failed: (error) => this.onStopped(process, error),
+      failed: (error) => this.onStopped(process, software, error),
     });
   }
 
@@ -348,6 +348,8 @@ export class Machine {
         this.onEvent(event);
       },
     };
+    // The installed software can be replaced while this process still runs.
+    const { software } = this;
     const node: ServerNode = new ServerNode({
       env,
       nodeId,
@@ -358,10 +360,10 @@ export class Machine {
       topics: this.context.topics,
       certifiedCluster: plan.knobs.certificates === true ? virtualCluster : undefined,
       hashPassword: blockingHasher,
-      software: this.software,
+      software,
       version: 'simulated',
       pid: this.incarnation,
-      onStopped: (error) => this.onStopped(process, error),
+      onStopped: (error) => this.onStopped(process, software, error),
     });
     this.process = process;
     this.node = node;
@@ -540,11 +542,11 @@ export class Machine {
     this.startIn(downMs);
   }
 
-  private onStopped(process: VirtualProcess, error: Error | undefined): void {
+  private onStopped(process: VirtualProcess, software: Software, error: Error | undefined): void {
     if (!process.effective || this.process !== process || error === undefined) return;
     const { context, isWiped } = this;
     const exitReason = exitReasonOf(error, {
-      isTooOld: this.software.formatLevelMax < context.highestLevel(),
+      isTooOld: software.formatLevelMax < context.highestLevel(),
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
       isRotten: this.rotten.length > 0,
