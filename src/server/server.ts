@@ -18,6 +18,7 @@ import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
+import { createBurstHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
 import { backupScheduleOf, type BackupConfig } from './config/backup.js';
@@ -260,6 +261,7 @@ async function startInDirectory(
     certifiedCluster: options.cluster.tls?.cluster,
     trouble: () => [listeners.trouble, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
+    hashPassword: createBurstHasher(),
     software: thisSoftware,
     nodeId: memberId,
     name: nodeId,

@@ -11,7 +11,7 @@ import type { NodeHealth } from '../wire/clients/status.js';
 import type { AccessObserver } from './access/authorizer.js';
 import { AccessGate, type AccessGateOptions } from './access/gate.js';
 import { Logins } from './access/logins.js';
-import { createThreadHasher, type PasswordHasher } from './access/password-hashers.js';
+import { threadPoolHasher, type PasswordHasher } from './access/password-hashers.js';
 import { Backups } from './backup/backups.js';
 import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
@@ -32,7 +32,7 @@ export interface ServicesOptions {
   readonly certifiedCluster?: string | undefined;
   /** Receives the decisions of access control. */
   readonly observeAccess?: AccessObserver | undefined;
-  /** Default: scrypt on another thread. */
+  /** Default: scrypt on the thread pool. */
   readonly hashPassword?: PasswordHasher | undefined;
 }
 
@@ -48,7 +48,7 @@ export class Services implements ReplicaServices {
   private readonly logins: Logins;
 
   constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessMarker) {
-    const { clusterName, hashPassword = createThreadHasher() } = options;
+    const { clusterName, hashPassword = threadPoolHasher } = options;
     this.replica = replica;
     this.access = createGate(replica, options, marker, (caller, frame, write) =>
       this.requests.receive(caller, frame, write),

@@ -4,15 +4,16 @@ import { readdirSync } from 'node:fs';
 import { constants, getPriority } from 'node:os';
 import { expect, test } from 'vitest';
 import { hashPasswordSync } from '../../src/certificates/passwords.js';
-import * as source from '../../src/server/access/password-hashers.js';
+import * as source from '../../src/server/access/low-priority-hasher.js';
+import type { PasswordHasher } from '../../src/server/access/password-hashers.js';
 import { until } from '../waiting.js';
 
-const compiledUrl = new URL('../../dist/server/access/password-hashers.js', import.meta.url);
+const compiledUrl = new URL('../../dist/server/access/low-priority-hasher.js', import.meta.url);
 const compiled = (await import(compiledUrl.href)) as typeof source;
 const salt = new Uint8Array(16).fill(7);
 const ownPriority = getPriority();
 
-async function expectHash(hasher: source.PasswordHasher, text: string, isBurst: boolean) {
+async function expectHash(hasher: PasswordHasher, text: string, isBurst: boolean) {
   const password = Buffer.from(text);
   const hash = await new Promise((resolve) => hasher(password, salt, resolve, isBurst));
   expect(hash).toBe(hashPasswordSync(password, salt));
@@ -32,7 +33,7 @@ function lowPriorityThreads() {
 test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIORITY_LOW)(
   'only a burst starts a thread with a low priority, which exits when it is idle',
   async () => {
-    const hasher = compiled.createThreadHasher();
+    const hasher = compiled.createBurstHasher();
     await expectHash(hasher, 'alone', false);
     expect(lowPriorityThreads()).toBe(0);
 
@@ -49,7 +50,7 @@ test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIO
 
 test('the thread pool takes over if the worker cannot start', async () => {
   // There is no hash-worker.js beside the source files.
-  const hasher = source.createThreadHasher();
+  const hasher = source.createBurstHasher();
   await expectHash(hasher, 'first', true);
   await expectHash(hasher, 'second', true);
 });

@@ -3,9 +3,21 @@
 
 import { Worker } from 'node:worker_threads';
 import type { ByteString } from '../../base/bytes.js';
+import { hashPassword } from '../../certificates/passwords.js';
 import type { HashRequest } from './hash-worker.js';
+import type { PasswordHasher } from './password-hashers.js';
 
-export class LowPriorityHasher {
+/** A single login is hashed on the thread pool, so that it waits neither for a worker nor for idle CPU time. */
+export function createBurstHasher(): PasswordHasher {
+  const lowPriority = new LowPriorityHasher();
+  const hash = async (password: Uint8Array, salt: Uint8Array, isBurst: boolean): Promise<ByteString> =>
+    (isBurst ? await lowPriority.hash(password, salt) : undefined) ?? hashPassword(password, salt);
+  return (password, salt, done, isBurst) => {
+    hash(password, salt, isBurst).then(done, () => done(undefined));
+  };
+}
+
+class LowPriorityHasher {
   /** On other systems, a thread cannot lower its priority without lowering that of the process. */
   private isAvailable = process.platform === 'linux';
   private worker: Worker | undefined;
