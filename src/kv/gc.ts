@@ -53,6 +53,8 @@ export class GarbageCollector {
   /** The next batch, ready to be written. */
   private slice: Slice | undefined;
   private gathering = false;
+  /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
+  private passTarget: Revision | undefined;
 
   /** `compactedRevision` returns the compacted revision of the durable state. */
   constructor(store: OrderedStore, compactedRevision: () => Revision) {
@@ -77,10 +79,16 @@ export class GarbageCollector {
     return this.collectedThrough < this.compactedRevision() || this.stored.done !== this.stored.begun;
   }
 
+  /** Whether another compaction has come before the garbage of the previous one was deleted. */
+  get isBehind(): boolean {
+    return this.passTarget !== undefined && this.compactedRevision() > this.passTarget;
+  }
+
   /** Collects the next batch. `done` gets CORRUPT or a store error. */
   gather(done: Done): void {
     assert(this.isDue, 'garbage collection is not due');
     this.gathering = true;
+    this.passTarget ??= this.compactedRevision();
     const slice: Slice = {
       through: this.collectedThrough,
       superseded: [],
@@ -115,6 +123,7 @@ export class GarbageCollector {
     assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
     this.collectedThrough = this.slice.through;
     this.slice = undefined;
+    if (this.collectedThrough >= this.compactedRevision()) this.passTarget = undefined;
   }
 
   /** Reads `G/` records until the slice is full. */

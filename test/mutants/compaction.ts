@@ -5,6 +5,10 @@ import type { Mutant } from './mutant.js';
 
 const change = 'kv/write-txn.ts';
 const removal = 'kv/gc.ts';
+const paceTest = {
+  file: 'test/server/removal-pace.test.ts',
+  name: 'removal skips its pauses from when a compaction overtakes it until it has caught up',
+};
 
 export const compactionMutants: readonly Mutant[] = [
   {
@@ -127,5 +131,19 @@ export const compactionMutants: readonly Mutant[] = [
         replace: 'const begun = slice.through;',
       },
     ],
+  },
+  {
+    id: 'K10',
+    name: 'removal keeps pausing although it falls behind the writes',
+    test: paceTest,
+    edits: [
+      { file: 'server/replica/store-writer.ts', find: ' || stateMachine.removal.isBehind', replace: '' },
+    ],
+  },
+  {
+    id: 'K11',
+    name: 'removal never pauses again once it has fallen behind',
+    test: paceTest,
+    edits: [{ file: removal, find: 'this.passTarget = undefined;', replace: 'this.passTarget = 0;' }],
   },
 ];

@@ -14,10 +14,7 @@ import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
-/**
- * After a removal, pause twice as long as it took, and at least `removalPauseMsMin`. Removal still keeps up
- * with a full write load.
- */
+/** After a removal, pause twice as long as it took, and at least `removalPauseMsMin`. */
 const removalPauseFactor = 2;
 const removalPauseMsMin: Millis = 5;
 /**
@@ -224,10 +221,10 @@ export class StoreWriter {
         return;
       }
       stateMachine.removal.written();
-      // Skip the pause while a view waits for the removal.
-      const pauseMs = this.pins.hasRequests
-        ? 0
-        : removalPauseFactor * (env.clock.nowMs() - this.removalBeganMs);
+      // Skip the pause while a view waits for the removal, or while writes produce garbage faster than it is
+      // removed. The store would otherwise grow without bound under a full write load.
+      const isUrgent = this.pins.hasRequests || stateMachine.removal.isBehind;
+      const pauseMs = isUrgent ? 0 : removalPauseFactor * (env.clock.nowMs() - this.removalBeganMs);
       if (!this.isEnding) {
         this.removalTimer = env.timers.set(Math.max(pauseMs, removalPauseMsMin), () => {
           this.removalTimer = undefined;

@@ -1,0 +1,62 @@
+// The pace at which the store writer removes compacted history.
+
+import { expect, test } from 'vitest';
+import { StoreWriter } from '../../src/server/replica/store-writer.js';
+import { Bench, put } from '../kv/helpers.js';
+
+/** Each removal takes 100 ms. */
+function pacedWriter() {
+  const bench = new Bench();
+  const { store, machine: stateMachine } = bench;
+  const timers: { delayMs: number; callback: () => void }[] = [];
+  let nowMs = 0;
+  const env = {
+    clock: { nowMs: () => nowMs, wallMs: () => 0 },
+    timers: {
+      set: (delayMs: number, callback: () => void) => timers.push({ delayMs, callback }),
+      clear: () => undefined,
+      defer: (run: () => void) => run(),
+      atTickEnd: (run: () => void) => run(),
+    },
+  };
+  const config = { store: { groupBytesMax: 1, groupIntervalMs: 100, cacheBytesMax: 1 } };
+  const writer = new StoreWriter(
+    { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+    { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
+  );
+  const flush = () => {
+    writer.flushSoon();
+    store.drain();
+  };
+  return {
+    /** Adds a little more garbage than this many removals delete. */
+    compactAfter(removals: number) {
+      for (let round = 0; round < removals; round++) {
+        for (let puts = 0; puts < 8_200; puts++) bench.run(put('key', ''));
+        flush();
+      }
+      bench.run({ kind: 'compact', revision: stateMachine.revision });
+      flush();
+    },
+    /** Runs one removal, and returns the pause that follows it. */
+    remove() {
+      timers.shift()?.callback();
+      writer.remove();
+      nowMs += 100;
+      store.drain();
+      return timers[0]?.delayMs;
+    },
+  };
+}
+
+test('removal skips its pauses from when a compaction overtakes it until it has caught up', () => {
+  const writer = pacedWriter();
+  writer.compactAfter(2);
+  expect(writer.remove()).toBe(200);
+
+  writer.compactAfter(2);
+  expect([writer.remove(), writer.remove(), writer.remove(), writer.remove()]).toEqual([5, 5, 5, 200]);
+
+  writer.compactAfter(2);
+  expect(writer.remove()).toBe(200);
+});
