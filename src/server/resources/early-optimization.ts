@@ -1,11 +1,14 @@
-// Makes V8 optimize a node's code after a few hundred requests instead of about 6,000. Unoptimized code takes
+// Makes V8 optimize a node's code after about 1,000 requests instead of about 6,000. Unoptimized code takes
 // three times as long per request, and a cluster with a few writes a minute would run it for days. The total
 // compile time stays the same, but it is spent sooner. See docs/performance.md.
 
 import { setFlagsFromString } from 'node:v8';
 
-/** The bytes of bytecode that a function executes between two checks for optimization. V8's default is 67,584. */
-const interruptBudget = 2_000;
+/**
+ * The bytes of bytecode that a function executes between two checks for optimization. V8's default is 67,584.
+ * At 2,000, V8 compiles so much at once that a new node under load stalls for hundreds of milliseconds.
+ */
+const interruptBudget = 8_000;
 
 /** The V8 flag to set, or `undefined` if the runtime has no such flag or the command line of `node` sets it. */
 export function earlyOptimizationFlag(
