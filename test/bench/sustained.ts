@@ -80,6 +80,10 @@ async function slowestSyncMs(path: string, end: Promise<unknown>): Promise<numbe
   return slowestMs;
 }
 
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
+}
+
 try {
   const probePath = join(temporaryDirectory(), 'probe');
   const { processes, endpoints } = await startBuild(values.build);
