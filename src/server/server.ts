@@ -244,7 +244,6 @@ async function startInDirectory(
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
   const memberId = await memberIdIn(directory, options, address, report);
-  const view = new ClusterView(memberId, members, nodeId);
   const limits = transportLimits(plan, config);
   const isGuarded = (): boolean => node.access.isEnabled === true;
   const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes, isGuarded });
@@ -265,7 +264,7 @@ async function startInDirectory(
     software: thisSoftware,
     nodeId: memberId,
     name: nodeId,
-    view,
+    view: new ClusterView(memberId, members, nodeId),
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
