@@ -154,7 +154,10 @@ async function campaign(
       let exitCode = 0;
       if (command.length > 0) {
         exitCode = await runWhileHeld(term, command, connectionVariables(flags), interruption);
-        if (!term.isHeld) interruption.applyForwardedTermination();
+        if (!term.isHeld) {
+          interruption.forwardTo(undefined);
+          interruption.applyForwardedTermination();
+        }
       } else {
         await printTerm(term, flags);
         await untilAborted(term.signal);
