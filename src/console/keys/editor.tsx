@@ -29,7 +29,10 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
   const hasConflict = current?.modRevision !== draft.base?.modRevision;
   const review = (): void => setProblem(proposeSave(id, draft, current));
   const onKeyDown = (event: KeyboardEvent): void => {
-    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) review();
+    if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
+    // The dialog takes the focus, and the key must not press its first button.
+    event.preventDefault();
+    review();
   };
   return (
     <div class="editor" ref={form} onKeyDown={onKeyDown}>
