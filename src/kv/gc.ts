@@ -79,7 +79,7 @@ export class GarbageCollector {
     return this.collectedThrough < this.compactedRevision() || this.stored.done !== this.stored.begun;
   }
 
-  /** Whether another compaction has come before the garbage of the previous one was deleted. */
+  /** True from when a compaction overtakes the current pass until no garbage is left. */
   get isBehind(): boolean {
     return this.passTarget !== undefined && this.compactedRevision() > this.passTarget;
   }

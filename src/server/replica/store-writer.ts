@@ -221,8 +221,8 @@ export class StoreWriter {
         return;
       }
       stateMachine.removal.written();
-      // Skip the pause while a view waits for the removal, or while writes produce garbage faster than it is
-      // removed. The store would otherwise grow without bound under a full write load.
+      // Use the shortest pause while a view waits for the removal, or while writes produce garbage faster than
+      // it is removed. The store would otherwise grow without bound under a full write load.
       const isUrgent = this.pins.hasRequests || stateMachine.removal.isBehind;
       const pauseMs = isUrgent ? 0 : removalPauseFactor * (env.clock.nowMs() - this.removalBeganMs);
       if (!this.isEnding) {
