@@ -137,15 +137,15 @@ describe('kvorum chaos', () => {
     async (last) => {
       const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
       // On a busy machine, a run can end before any key was read under a live lease.
-      const checks = await until(async () => {
+      const verdictPath = await until(async () => {
         const out = join(temporaryDirectory(), 'out');
         const result = await runCommand(['chaos', ...flags, '--out', out]);
         if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
-        const verdict = JSON.parse(readFileSync(join(out, 'verdict.json'), 'utf8')) as {
-          checks: { name: string; result: string; words: string }[];
-        };
-        return verdict.checks.find(({ name }) => name === 'leases')?.result !== 'skipped' && verdict.checks;
+        return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
       }, 'a run that checks leases');
+      const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
+        checks: { name: string; result: string; words: string }[];
+      };
       const restored = checks.find(({ name }) => name === 'restored');
       expect(restored?.result, restored?.words).toBe('holds');
       expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);

@@ -1,6 +1,6 @@
 // A node that pauses for two seconds counts as down, and commands that need it then refuse to do anything.
 
-import { until } from '../waiting.js';
+import { AbortWait, until } from '../waiting.js';
 
 const refusal = /no majority of the|is not responding|is unreachable|no node is reachable/;
 
@@ -9,7 +9,9 @@ export function retryWhileUnresponsive<
   Result extends { readonly code: number | null; readonly stderr: string },
 >(run: () => Promise<Result>): Promise<Result> {
   return until(async () => {
-    const result = await run();
+    const result = await run().catch((error: unknown) => {
+      throw new AbortWait(String(error), { cause: error });
+    });
     return result.code !== 0 && refusal.test(result.stderr) ? undefined : result;
   }, 'a command that reaches the nodes');
 }
