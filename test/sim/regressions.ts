@@ -1,6 +1,8 @@
 // Every plan that once found a bug, shrunk and described. Plans are stored instead of seeds, because a seed's
 // plan changes whenever the generator does.
 
+import { readFileSync } from 'node:fs';
+import { readPlan } from '../../src/sim/plan/file.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { leaderPlaceholder, type Fault } from '../../src/sim/plan/faults.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
@@ -63,6 +65,12 @@ export const regressions: readonly Regression[] = [
       'sim: a log was damaged while the removal of another member was on its way to the leader, which ' +
       'left two votes and one of them without its data (seed 1704803)',
     plan: damageBehindRemoval(),
+  },
+  {
+    found:
+      'sim: a node that was too old for the cluster exited just after a newer version was installed, ' +
+      'and the exit counted as a crash (seed 7100027)',
+    plan: readPlan(readFileSync(new URL('upgrade-before-exit.json', import.meta.url), 'utf8')),
   },
 ];
 
