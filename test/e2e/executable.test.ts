@@ -103,6 +103,12 @@ describe('the code cache', () => {
     expect(fs.readFileSync(cache).includes('upgraded')).toBe(true);
   });
 
+  test('is skipped on versions of Node without zlib.crc32', () => {
+    write('no-crc32.cjs', "delete require('node:zlib').crc32;");
+    expect(run(['get'], { NODE_OPTIONS: `--require "${join(root, 'no-crc32.cjs')}"` })).toBe('original');
+    expect(fs.existsSync(cache)).toBe(false);
+  });
+
   test('is not written by a node, after a failure, if disabled, or in a shared directory', () => {
     const shared = join(root, 'home/shared');
     fs.mkdirSync(shared);
