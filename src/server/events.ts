@@ -114,6 +114,8 @@ type FileEvent =
     }
   /** `--recover-access` has written no token. The node keeps running. */
   | { readonly kind: 'accessNotRecovered'; readonly error: string }
+  /** The low-priority thread that hashes passwords failed. Logins continue at the normal priority. */
+  | { readonly kind: 'passwordWorkerFailed'; readonly error: string }
   /** Changed settings that take effect only after a restart. */
   | { readonly kind: 'settingsNeedRestart'; readonly settings: readonly string[] };
 

@@ -260,7 +260,7 @@ async function startInDirectory(
     certifiedCluster: options.cluster.tls?.cluster,
     trouble: () => [listeners.trouble, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
-    hashPassword: createBurstHasher(),
+    hashPassword: createBurstHasher(report),
     software: thisSoftware,
     nodeId: memberId,
     name: nodeId,

@@ -7,9 +7,11 @@ import { hashPassword } from '../../certificates/passwords.js';
 import type { HashRequest } from './hash-worker.js';
 import type { PasswordHasher } from './password-hashers.js';
 
+type Report = (event: { readonly kind: 'passwordWorkerFailed'; readonly error: string }) => void;
+
 /** A single login is hashed on the thread pool, so that it waits neither for a worker nor for idle CPU time. */
-export function createBurstHasher(): PasswordHasher {
-  const lowPriority = new LowPriorityHasher();
+export function createBurstHasher(report: Report): PasswordHasher {
+  const lowPriority = new LowPriorityHasher(report);
   const hash = async (password: Uint8Array, salt: Uint8Array, isBurst: boolean): Promise<ByteString> =>
     (isBurst ? await lowPriority.hash(password, salt) : undefined) ?? hashPassword(password, salt);
   return (password, salt, done, isBurst) => {
@@ -22,6 +24,11 @@ class LowPriorityHasher {
   private isAvailable = process.platform === 'linux';
   private worker: Worker | undefined;
   private resolve: ((hash: ByteString | undefined) => void) | undefined;
+  private readonly report: Report;
+
+  constructor(report: Report) {
+    this.report = report;
+  }
 
   /** Resolves with `undefined` if the worker is busy, cannot run, or exits first. */
   hash(password: Uint8Array, salt: Uint8Array): Promise<ByteString | undefined> {
@@ -41,16 +48,21 @@ class LowPriorityHasher {
     try {
       return new Worker(new URL('./hash-worker.js', import.meta.url))
         .on('message', (hash: ByteString) => this.settle(hash))
-        .on('error', () => (this.isAvailable = false))
+        .on('error', (error) => this.disable(error))
         .on('exit', () => {
           this.worker = undefined;
           this.settle(undefined);
         });
-    } catch {
+    } catch (error) {
       // Node's permission model can forbid workers.
-      this.isAvailable = false;
+      this.disable(error);
       return undefined;
     }
+  }
+
+  private disable(error: unknown): void {
+    this.isAvailable = false;
+    this.report({ kind: 'passwordWorkerFailed', error: String(error) });
   }
 
   private settle(hash: ByteString | undefined): void {

@@ -91,6 +91,11 @@ const logMessages = {
       'wrote a root token that is valid for one hour; remove --recover-access before the next start',
   },
   accessNotRecovered: { level: 'warn', text: () => '--recover-access wrote no token' },
+  passwordWorkerFailed: {
+    level: 'warn',
+    text: () =>
+      'the password hashing thread failed; until this node restarts, bursts of logins can delay requests',
+  },
   settingsNeedRestart: {
     level: 'warn',
     text: () => 'some changed settings take effect only after this node restarts',
