@@ -17,6 +17,7 @@ import {
   canCampaign,
   diskAllowanceMs,
   newElectionDeadlineMs,
+  splitVoteDelayMs,
 } from './roles.js';
 import type { Candidate, Follower, PreCandidate, RaftState } from './state.js';
 import type { LogIndex, NodeId, Term } from './types.js';
@@ -95,6 +96,7 @@ export function countOwnVote(state: RaftState, candidate: Candidate, sequence: n
   if (sequence < candidate.voteSequence || candidate.votes.has(state.nodeId)) return;
   candidate.votes.set(state.nodeId, true);
   candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
+  candidate.electionDeadlineMs += splitVoteDelayMs(state);
   countVotes(state, candidate);
 }
 
@@ -305,7 +307,8 @@ function countVotes(state: RaftState, candidate: Candidate): void {
   const result = voteResult(state.configuration, candidate.votes);
   if (result === 'lost') {
     // Drop the extra time allowed for the voters' disks.
-    becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = newElectionDeadlineMs(state);
+    const follower = becomeFollower(state, state.currentTerm, undefined);
+    follower.electionDeadlineMs = newElectionDeadlineMs(state) + splitVoteDelayMs(state);
   }
   if (result !== 'won') return;
   const leader = becomeLeader(state);

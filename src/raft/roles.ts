@@ -155,6 +155,17 @@ export function diskAllowanceMs(state: RaftState): number {
   return 2 * Math.min(state.persistQueue.slowestSync.recentMs(state.now), state.config.diskHungMs);
 }
 
+/**
+ * A random delay before a candidate tries again. Its requests leave only after a sync, and every member whose
+ * timer expires until then votes for itself. If a sync is not much shorter than the range of election
+ * timeouts, the vote can split in every term (§9.2), so this widens the range to four syncs.
+ */
+export function splitVoteDelayMs(state: RaftState): number {
+  const { electionTimeoutMsMin, electionTimeoutMsMax } = state.config;
+  const missingMs = Math.floor(2 * diskAllowanceMs(state)) - (electionTimeoutMsMax - electionTimeoutMsMin);
+  return missingMs > 0 ? state.prng.integer(0, missingMs) : 0;
+}
+
 function leaveRole(state: RaftState): void {
   for (const requestId of readsOf(state)) state.output.failRead(requestId);
 }

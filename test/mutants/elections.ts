@@ -132,7 +132,9 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: election,
-        find: '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);\n',
+        find:
+          '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);\n' +
+          '  candidate.electionDeadlineMs += splitVoteDelayMs(state);\n',
         replace: '',
       },
     ],
@@ -147,6 +149,12 @@ export const electionMutants: readonly Mutant[] = [
         replace: '  return 0 * Math.min(',
       },
     ],
+  },
+  {
+    id: 'E2h',
+    name: 'candidates on slow disks retry within the ordinary range of election timeouts',
+    test: { file: 'test/sim/regressions.test.ts', name: 'the vote split in every term' },
+    edits: [{ file: roles, find: '  return missingMs > 0 ?', replace: '  return missingMs > 1e9 ?' }],
   },
   {
     id: 'E2f',

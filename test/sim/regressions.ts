@@ -72,7 +72,39 @@ export const regressions: readonly Regression[] = [
       'and the exit counted as a crash (seed 7100027)',
     plan: readPlan(readFileSync(new URL('upgrade-before-exit.json', import.meta.url), 'utf8')),
   },
+  {
+    found: 'raft: with syncs longer than the election timeout, the vote split in every term (seed 8302059)',
+    plan: simultaneousCandidates(),
+  },
 ];
+
+/** Four of five members campaign at once, and every sync takes 2.4 s. */
+function simultaneousCandidates(): Plan {
+  const productionTiming = {
+    heartbeatIntervalMs: 100,
+    electionTimeoutMsMin: 1_000,
+    electionTimeoutMsMax: 2_000,
+    diskHungMs: 5_000,
+    startElectionMsMin: 200,
+  };
+  const plan = withPuts(planWith(1, [], 45_000));
+  const machines = [13, 296, 30, 251, 144].map((startAtMs, i) => {
+    const clock = { clockRate: 1, clockStartMs: 0, wallOffsetMs: 1_700_000_000_000 };
+    return { name: `n${i + 1}`, ...clock, eventCostUs: 0, clockReadCostUs: 0, startAtMs };
+  });
+  return {
+    ...plan,
+    seed: 5,
+    machines,
+    core: { nodes: [0, 1, 2, 3, 4], others: [] },
+    knobs: { ...plan.knobs, ...productionTiming },
+    conditions: { loss: 0, duplication: 0, reordering: 0, latencyUsMin: 200, latencyUsMean: 500 },
+    disk: { writeUsMin: 5, writeUsMean: 100, syncUsMin: 2_400_000, syncUsMean: 48_000, unitBytes: 4_096 },
+    clients: [{ name: 'c1', concurrency: 8, timeoutMs: 20_000 }],
+    operations: plan.operations.map((operation, i) => ({ ...operation, atMs: 1_000 * i })),
+    steady: { fromMs: 30_000, electionsMax: 0, silenceMsMax: 12_000 },
+  };
+}
 
 function damageBehindRemoval(): Plan {
   const plan = planWith(1, [
