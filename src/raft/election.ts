@@ -306,7 +306,7 @@ function countPreVotes(state: RaftState, precandidate: PreCandidate): void {
 function countVotes(state: RaftState, candidate: Candidate): void {
   const result = voteResult(state.configuration, candidate.votes);
   if (result === 'lost') {
-    // Drop the extra time allowed for the voters' disks.
+    // Drop the extra time allowed for the voters' disks, but keep the retries apart.
     const follower = becomeFollower(state, state.currentTerm, undefined);
     follower.electionDeadlineMs = newElectionDeadlineMs(state) + splitVoteDelayMs(state);
   }

@@ -158,11 +158,13 @@ export function diskAllowanceMs(state: RaftState): number {
 /**
  * A random delay before a candidate tries again. Its requests leave only after a sync, and every member whose
  * timer expires until then votes for itself. If a sync is not much shorter than the range of election
- * timeouts, the vote can split in every term (§9.2), so this widens the range to four syncs.
+ * timeouts, the vote can split in every term (§9.2), so this widens the range to four syncs. A single
+ * stall does not count, because it would delay the election on a disk that has recovered.
  */
 export function splitVoteDelayMs(state: RaftState): number {
-  const { electionTimeoutMsMin, electionTimeoutMsMax } = state.config;
-  const missingMs = Math.floor(2 * diskAllowanceMs(state)) - (electionTimeoutMsMax - electionTimeoutMsMin);
+  const { electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs } = state.config;
+  const syncMs = Math.min(state.persistQueue.slowestSync.sustainedMs, diskHungMs);
+  const missingMs = Math.floor(4 * syncMs) - (electionTimeoutMsMax - electionTimeoutMsMin);
   return missingMs > 0 ? state.prng.integer(0, missingMs) : 0;
 }
 

@@ -7,11 +7,20 @@ export class SlowestSync {
   private bucketBeginMs = -Infinity;
   private current = 0;
   private previous = 0;
+  private lastMs = 0;
+  private beforeLastMs = 0;
 
   /** Records a write that took `tookMs` and became durable at `nowMs`. */
   note(nowMs: number, tookMs: number): void {
     this.rotate(nowMs);
     this.current = Math.max(this.current, tookMs);
+    this.beforeLastMs = this.lastMs;
+    this.lastMs = tookMs;
+  }
+
+  /** The shorter of the last two writes, which a single stall does not affect. */
+  get sustainedMs(): number {
+    return Math.min(this.lastMs, this.beforeLastMs);
   }
 
   /** The slowest write of the last 5 to 10 s; 0 if there was none. */

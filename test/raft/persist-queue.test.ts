@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { PersistQueue } from '../../src/raft/persist-queue.js';
+import { SlowestSync } from '../../src/raft/slowest-sync.js';
 
 describe('the disk', () => {
   test('is not busy with a write that is queued after another', () => {
@@ -24,6 +25,15 @@ describe('the disk', () => {
     expect(writes.busySinceMs).toBe(3_500);
     writes.complete(write, 6_100);
     expect(writes.slowestSync.recentMs(6_100)).toBe(2_600);
+  });
+
+  test('counts a disk as slow only after two slow writes in a row', () => {
+    const syncs = new SlowestSync();
+    const sustained = [3_000, 10, 2_400, 2_500, 10].map((tookMs) => {
+      syncs.note(0, tookMs);
+      return syncs.sustainedMs;
+    });
+    expect(sustained).toEqual([0, 10, 10, 2_400, 10]);
   });
 
   test('reports its slowest write of the last few seconds, and then forgets it', () => {
