@@ -142,6 +142,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E2e',
     name: 'disk latency is ignored',
+    test: { file: 'test/raft/paper-elections.test.ts', name: 'allows the voters twice that time' },
     edits: [
       {
         file: roles,

@@ -155,6 +155,21 @@ describe('elections', () => {
     expect(cluster.raft('n1').role).toBe('leader');
   });
 
+  it('§5.2: a candidate whose own vote took long to sync allows the voters twice that time', () => {
+    const cluster = new VirtualCluster({ voters: three, slowDisks: true });
+    cluster.timeout('n1');
+    cluster.stabilize();
+    expect(cluster.raft('n1').role).toBe('candidate');
+
+    cluster.now += 250;
+    cluster.persist('n1');
+
+    // Election timeouts are 300 to 600 ms.
+    const waitMs = cluster.raft('n1').deadlineMs - cluster.now;
+    expect(waitMs).toBeGreaterThanOrEqual(800);
+    expect(waitMs).toBeLessThanOrEqual(1_100);
+  });
+
   it('§5.2: a sole member leads once its vote is durable, and commits once its entries are', () => {
     const cluster = new VirtualCluster({ voters: ['n1'], slowDisks: true });
     expect(cluster.raft('n1').deadlineMs).toBe(cluster.now);
