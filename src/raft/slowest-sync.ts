@@ -1,5 +1,5 @@
-// Tracks the slowest recent WAL write, which determines how much extra time an election gets. Samples expire,
-// so one stall does not slow elections after the disk has recovered.
+// Tracks how long WAL writes take, which determines how much extra time an election gets. The slowest write
+// expires, so one stall does not slow elections after the disk has recovered.
 
 const bucketMs = 5_000;
 
@@ -18,7 +18,10 @@ export class SlowestSync {
     this.lastMs = tookMs;
   }
 
-  /** The shorter of the last two writes, which a single stall does not affect. */
+  /**
+   * The shorter of the last two writes, which a single stall does not affect. A write that shared the sync of
+   * the one before it counts as fast, so after a batch it can take two votes to detect a slow disk.
+   */
   get sustainedMs(): number {
     return Math.min(this.lastMs, this.beforeLastMs);
   }
