@@ -514,6 +514,29 @@ describe('bench', () => {
     expect(stderr).toMatch(/error UNAVAILABLE: no request succeeded for 2 s while .*ECONNREFUSED/);
   });
 
+  test('warns of unused options and of workloads that --compare lacks before it connects', async () => {
+    const [port] = await freePorts(1);
+    const file = join(temporaryDirectory(), 'before.json');
+    const workload = { operation: 'put', clients: 1, valueBytes: 256, distribution: 'sequential' };
+    const result = { ...workload, operationsPerSecond: 1, p99Ms: 1, processorMicroseconds: 1 };
+    writeFileSync(file, JSON.stringify({ machine: {}, settings: {}, results: [result] }));
+    const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '100ms', '--nodes', '5'];
+    const { stderr } = await runCommand([
+      'bench',
+      ...where,
+      '--ops',
+      'put',
+      '--clients',
+      '1,8',
+      '--compare',
+      file,
+    ]);
+    expect(stderr.split('\n').slice(0, 2)).toEqual([
+      '--nodes has no effect with --endpoints',
+      `${file} has no result to compare with: put, 8 clients, 256 bytes`,
+    ]);
+  });
+
   test('measures a given cluster and prints one JSON document', async () => {
     const short = [
       '--keys',
@@ -550,7 +573,7 @@ describe('bench', () => {
 
   test('starts its own cluster and cleans it up', async () => {
     const directory = temporaryDirectory();
-    const short = ['--keys', '100', '--clients', '4', '--total', '100', '--warm-up', '1', '--ops', 'stale'];
+    const short = ['--keys', '100', '--clients', '4', '--total', '100', '--warm-up', '0', '--ops', 'stale'];
     const { stdout } = await runUntil(['bench', '--data-dir', directory, ...short]);
     expect(stdout).toMatch(/stale +4 +\d+/);
     const left = startProgram('ls', ['-A', directory]);

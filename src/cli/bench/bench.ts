@@ -1,27 +1,16 @@
 // `kvorum bench`: measures reads and writes against a cluster, by default a temporary local one. Results go
 // to stdout and progress to stderr.
 
-import { Option, type Command } from 'commander';
-import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
+import type { Command } from 'commander';
 import { connect, type KvorumClient } from '../../client/index.js';
-import { membersMax } from '../../server/config/members.js';
 import type { LocalCluster } from '../local-cluster.js';
-import { parseAddresses } from '../terminal/endpoints.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { integerListParser, integerParser, timeoutOption, wordListParser } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { runFailover, waitUntilWhole } from './failover.js';
-import { keyDistributions, type KeyDistribution } from './keys.js';
-import {
-  benchOperations,
-  runLoad,
-  type BenchOperation,
-  type LoadOptions,
-  type LoadResult,
-  type Workload,
-} from './load.js';
+import { runLoad, type LoadOptions, type LoadResult, type Workload } from './load.js';
+import { addBenchOptions, checkBenchFlags, unusedOptionWarnings, type BenchFlags } from './options.js';
 import { startTemporaryCluster } from './temporary-cluster.js';
 import { localProcesses, memoryOf, CpuMeter } from './processes.js';
 import {
@@ -30,127 +19,33 @@ import {
   differences,
   operationName,
   readReport,
+  hasWorkload,
   reportLines,
   type BenchReport,
   type BenchResult,
 } from './report.js';
-
-interface BenchFlags {
-  readonly endpoints?: string[];
-  readonly tls?: boolean;
-  readonly ops: BenchOperation[];
-  readonly clients: number[];
-  readonly valueBytes: number[];
-  readonly distribution: KeyDistribution;
-  readonly reads: number;
-  readonly rate?: number;
-  readonly seconds: number;
-  readonly total?: number;
-  readonly timeout: number;
-  readonly warmUp: number;
-  readonly keys: number;
-  readonly connections: number;
-  readonly nodes: number;
-  readonly dataDir?: string;
-  readonly failover?: boolean;
-  readonly rounds: number;
-  readonly compare?: string;
-  readonly json?: boolean;
-}
 
 const endless = Number.POSITIVE_INFINITY;
 /** Limit on the bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
 export function addBenchCommand(program: Command): void {
-  const count = (flags: string, description: string, defaultValue: number, max?: number): Option =>
-    new Option(flags, description).argParser(integerParser(1, max)).default(defaultValue);
   const command = program
     .command('bench')
     .description('benchmark a cluster (by default, a temporary three-node cluster on this machine)');
-  for (const option of workloadOptions()) command.addOption(option);
-  command
-    .addOption(
-      new Option('--endpoints <list>', 'benchmark this existing cluster; writes keys under bench/').argParser(
-        parseAddresses,
-      ),
-    )
-    .addOption(timeoutOption('fail if no request succeeds for this long', defaultCallTimeoutMs))
-    .addOption(
-      count('--connections <count>', 'number of client connections that share the requests', 4, 1_000),
-    )
-    .addOption(count('--nodes <count>', 'number of nodes in the temporary cluster', 3, membersMax))
-    .option('--data-dir <folder>', 'parent directory for the data of the temporary cluster')
-    .option('--tls', 'use mutual TLS in the temporary cluster')
-    .option(
-      '--failover',
-      'measure failover instead: kill and stop the leader under write load, and report the longest pauses',
-    )
-    .addOption(
-      count(
-        '--rounds <count>',
-        'with --failover: number of rounds, each with one kill and one graceful stop',
-        3,
-        1_000,
-      ),
-    )
-    .option('--compare <file>', 'compare with an earlier run, whose --json output is in this file')
-    .option('--json', 'print one JSON document')
-    .action(runBench);
+  addBenchOptions(command);
+  command.action(runBench);
 }
 
-/** The options that define the workload. */
-function workloadOptions(): Option[] {
-  const integerOption = (
-    flags: string,
-    description: string,
-    defaultValue: number,
-    min: number,
-    max: number,
-  ): Option => new Option(flags, description).argParser(integerParser(min, max)).default(defaultValue);
-  return [
-    new Option(
-      '--ops <list>',
-      'operations to measure: put, get (linearizable), lease (leaderLease reads), stale (serializable, from any node), mixed (get and put)',
-    )
-      .argParser(wordListParser(benchOperations))
-      .default(['put', 'get', 'stale'], 'put,get,stale'),
-    new Option('--clients <list>', 'numbers of concurrent requests; one run for each')
-      .argParser(integerListParser(1, 100_000))
-      .default([1, 64, 1_000], '1,64,1000'),
-    new Option('--value-bytes <list>', 'value sizes in bytes; one run for each')
-      .argParser(integerListParser(1, 1_048_576))
-      .default([256], '256'),
-    new Option('--distribution <name>', 'how keys are chosen')
-      .choices(keyDistributions)
-      .default('sequential'),
-    integerOption('--reads <percent>', 'percentage of reads in the "mixed" workload', 90, 0, 100),
-    new Option(
-      '--rate <count>',
-      'open loop: requests per second, with at most --clients in flight; latency is measured from the scheduled send time',
-    ).argParser(integerParser(1, 1_000_000)),
-    integerOption('--seconds <count>', 'duration of each run', 5, 1, 3_600),
-    new Option('--total <count>', 'number of requests in each run, instead of --seconds').argParser(
-      integerParser(1),
-    ),
-    integerOption('--warm-up <seconds>', 'unmeasured warm-up time before each run', 1, 1, 3_600),
-    integerOption('--keys <count>', 'size of the key space', 100_000, 1, 99_999_999),
-  ];
-}
-
-async function runBench(flags: BenchFlags): Promise<void> {
-  if (flags.failover && flags.endpoints !== undefined) {
-    throw new UsageError('--failover kills nodes, so it cannot be used with --endpoints');
-  }
-  if (flags.failover && flags.compare !== undefined) {
-    throw new UsageError('--compare cannot be used with --failover, which has no workloads to compare');
-  }
-  if (flags.tls === true && flags.endpoints !== undefined) {
-    throw new UsageError(
-      '--tls creates certificates for a temporary cluster, so it cannot be used with --endpoints',
-    );
-  }
+async function runBench(flags: BenchFlags, command: Command): Promise<void> {
+  checkBenchFlags(flags);
+  for (const warning of unusedOptionWarnings(command)) printMessage(warning);
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
+  const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsOf(flags, valueBytes));
+  for (const workload of workloads) {
+    if (earlier === undefined || hasWorkload(earlier, workload)) continue;
+    printMessage(`${flags.compare} has no result to compare with: ${workloadName(workload)}`);
+  }
   const own = flags.endpoints === undefined ? await startTemporaryCluster(flags) : undefined;
   const connections: KvorumClient[] = [];
   try {
@@ -197,10 +92,9 @@ async function measureLoads(
     const processes = await localProcesses(first);
     if (memory.length === 0) memory = memoryOf(processes);
     for (const workload of workloadsOf(flags, valueBytes)) {
-      const who = workload.clients === 1 ? '1 client' : `${workload.clients} clients`;
-      const name = `${operationName(workload)}, ${who}, ${valueBytes} bytes`;
+      const name = workloadName(workload);
       const warmUp = { ...options, operationsMax: endless, durationMs: flags.warmUp * 1_000 };
-      await runWithProgress(`${name}, warm-up`, connections, workload, warmUp);
+      if (flags.warmUp > 0) await runWithProgress(`${name}, warm-up`, connections, workload, warmUp);
       const meter = new CpuMeter(processes);
       const result = await runWithProgress(name, connections, workload, {
         ...options,
@@ -225,6 +119,11 @@ function workloadsOf(flags: BenchFlags, valueBytes: number): Workload[] {
       ...(rate === undefined ? {} : { rate }),
     })),
   );
+}
+
+function workloadName(workload: Workload): string {
+  const clients = workload.clients === 1 ? '1 client' : `${workload.clients} clients`;
+  return `${operationName(workload)}, ${clients}, ${workload.valueBytes} bytes`;
 }
 
 async function measureFailover(

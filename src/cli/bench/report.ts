@@ -63,6 +63,10 @@ export function readReport(path: string): EarlierReport {
   return { machine, settings, results };
 }
 
+export function hasWorkload(report: EarlierReport, workload: Workload): boolean {
+  return report.results.some((result) => keyOf(result) === keyOf(workload));
+}
+
 /** Compares every workload that both runs contain. */
 export function compareReports(before: EarlierReport, now: BenchReport): Comparison[] {
   return now.results.flatMap((result) => {
