@@ -7,7 +7,7 @@ import { forgeries } from '../world/attacker/forgeries.js';
 import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 
-const share = 0.04;
+const share = 0.08;
 /** A node name that belongs to no member. */
 const noMember = 'n99';
 /** The attacker usually starts after the bootstrap, and in some runs during it. */
