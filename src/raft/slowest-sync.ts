@@ -20,7 +20,8 @@ export class SlowestSync {
 
   /**
    * The shorter of the last two writes, which a single stall does not affect. A write that shared the sync of
-   * the one before it counts as fast, so after a batch it can take two votes to detect a slow disk.
+   * the one before it counts as fast, so after a batch a candidate may need two campaigns to detect a slow
+   * disk.
    */
   get sustainedMs(): number {
     return Math.min(this.lastMs, this.beforeLastMs);

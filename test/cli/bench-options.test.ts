@@ -18,6 +18,9 @@ test.each([
   ['--total 10 --seconds 1', '--seconds has no effect with --total'],
   ['--rounds 2', '--rounds has no effect without --failover'],
   ['--failover --warm-up 2', '--warm-up has no effect with --failover'],
+  ['--failover --ops get', '--ops has no effect with --failover, unless it includes lease'],
+  ['--failover --clients 100', '--clients has no effect on the number of writers with --failover'],
+  ['--failover --value-bytes 1,2', '--value-bytes has no effect after its first size with --failover'],
   ['--failover --rate 20', '--rate has no effect with --failover'],
 ])('%s gets a warning', (line, warning) => {
   expect(unusedOptionWarnings(parse(line))).toEqual([warning]);
@@ -27,6 +30,7 @@ test.each([
   '--endpoints 127.0.0.1:7001',
   '--nodes 5 --data-dir data --seconds 1 --warm-up 0',
   '--ops put,mixed --reads 50 --total 10',
+  '--failover --ops lease',
   '--failover --rounds 2 --keys 10 --value-bytes 10',
 ])('%s gets no warning', (line) => {
   expect(unusedOptionWarnings(parse(line))).toEqual([]);

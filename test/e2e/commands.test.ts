@@ -532,8 +532,8 @@ describe('bench', () => {
       file,
     ]);
     expect(stderr.split('\n').slice(0, 2)).toEqual([
-      '--nodes has no effect with --endpoints',
-      `${file} has no result to compare with: put, 8 clients, 256 bytes`,
+      'warning: --nodes has no effect with --endpoints',
+      `warning: ${file} has no result for put, 8 clients, 256 bytes, so it is not compared`,
     ]);
   });
 

@@ -1,4 +1,4 @@
-// How slow syncs widen the range from which a candidate draws its next timeout.
+// How slow syncs delay a candidate's next timeout, and widen the range from which it is drawn.
 
 import { describe, expect, test } from 'vitest';
 import { VirtualCluster } from './virtual-cluster.js';
@@ -30,11 +30,13 @@ function loseVote(cluster: VirtualCluster): VirtualCluster {
 
 const waitMs = (cluster: VirtualCluster) => cluster.raft('n1').deadlineMs - cluster.now;
 
+// With the sync time capped at diskHungMs, the allowance is two syncs, and the spread is four syncs less the
+// ordinary range of 300 ms.
 describe.each([
   { name: 'one slow sync', syncsMs: [10, 500], allowanceMs: 1_000, spreadMs: 0 },
   { name: 'two slow syncs', syncsMs: [500, 500], allowanceMs: 1_000, spreadMs: 1_700 },
   { name: 'two syncs longer than diskHungMs', syncsMs: [4_000, 4_000], allowanceMs: 2_000, spreadMs: 3_700 },
-])('after $name, the range grows by $spreadMs ms', ({ syncsMs, allowanceMs, spreadMs }) => {
+])('the timeout after $name', ({ syncsMs, allowanceMs, spreadMs }) => {
   function expectLongest(waitsMs: number[], fixedMs: number) {
     expect(Math.max(...waitsMs)).toBeLessThanOrEqual(fixedMs + electionTimeoutMsMax + spreadMs);
     expect(Math.max(...waitsMs)).toBeGreaterThan(fixedMs + 0.8 * (electionTimeoutMsMax + spreadMs));

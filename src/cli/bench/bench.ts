@@ -39,12 +39,14 @@ export function addBenchCommand(program: Command): void {
 
 async function runBench(flags: BenchFlags, command: Command): Promise<void> {
   checkBenchFlags(flags);
-  for (const warning of unusedOptionWarnings(command)) printMessage(warning);
+  for (const warning of unusedOptionWarnings(command)) printMessage(`warning: ${warning}`);
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
   const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsOf(flags, valueBytes));
   for (const workload of workloads) {
     if (earlier === undefined || hasWorkload(earlier, workload)) continue;
-    printMessage(`${flags.compare} has no result to compare with: ${workloadName(workload)}`);
+    printMessage(
+      `warning: ${flags.compare} has no result for ${workloadName(workload)}, so it is not compared`,
+    );
   }
   const own = flags.endpoints === undefined ? await startTemporaryCluster(flags) : undefined;
   const connections: KvorumClient[] = [];

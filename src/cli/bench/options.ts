@@ -119,7 +119,10 @@ export function checkBenchFlags(flags: BenchFlags): void {
   }
 }
 
-/** A warning for each given option that the run does not use. Release 0.1.0 accepts them, so they are no error. */
+/**
+ * A warning for each given option that the run does not use. They are not errors, because release 0.1.0
+ * accepts these options.
+ */
 export function unusedOptionWarnings(command: Command): string[] {
   const unused = unusedFlags(command.opts<BenchFlags>());
   return command.options.flatMap((option) => {
@@ -132,8 +135,14 @@ export function unusedOptionWarnings(command: Command): string[] {
 
 function unusedFlags(flags: BenchFlags): Partial<Record<keyof BenchFlags, string>> {
   if (flags.failover) {
-    const names = ['ops', 'distribution', 'reads', 'rate', 'seconds', 'total', 'warmUp'];
-    return Object.fromEntries(names.map((name) => [name, 'with --failover']));
+    const names = ['distribution', 'reads', 'rate', 'seconds', 'total', 'warmUp'];
+    return {
+      ...Object.fromEntries(names.map((name) => [name, 'with --failover'])),
+      // `lease` turns leader leases on, which lengthens a failover.
+      ...(flags.ops.includes('lease') ? {} : { ops: 'with --failover, unless it includes lease' }),
+      clients: 'on the number of writers with --failover',
+      ...(flags.valueBytes.length > 1 ? { valueBytes: 'after its first size with --failover' } : {}),
+    };
   }
   return {
     rounds: 'without --failover',

@@ -1,4 +1,4 @@
-// Adds an unauthenticated attacker, and bit flips in Raft terms, to a few percent of the simulation plans
+// Adds an unauthenticated attacker, and bit flips in Raft terms, to some of the simulation plans
 // (plan.ts). These faults are added to a finished plan from a separate random stream, so other plans are
 // unaffected.
 

@@ -216,7 +216,7 @@ const coverageGroups = {
       words: 'a membership change was rejected because the cluster would have lost its quorum',
     },
   },
-  // Eight percent of the runs have an attacker.
+  // Up to 8% of the runs have an attacker.
   attackers: {
     'stranger refused': { floor: common, words: 'an attacker without the cluster secret was rejected' },
     'stranger dialed': {
