@@ -76,6 +76,12 @@ export const regressions: readonly Regression[] = [
     found: 'raft: with syncs longer than the election timeout, the vote split in every term (seed 8302059)',
     plan: simultaneousCandidates(),
   },
+  {
+    found:
+      'sim: a repaired log hid a corrupt store, so a removal left two voters and one of them without its ' +
+      'data (seed 9201660)',
+    plan: corruptStoreAfterLogRepair(),
+  },
 ];
 
 /** Four of five members campaign at once, and every sync takes 2.4 s. */
@@ -112,6 +118,19 @@ function damageBehindRemoval(): Plan {
     { kind: 'damage', atMs: 4_001, node: 1, downMs: 2_000, damage: 'misdirected', position: 0.1 },
   ]);
   return { ...withPuts(plan), spares: [] };
+}
+
+/** n2 reads its corrupt record only when it sends a snapshot to the joining node. */
+function corruptStoreAfterLogRepair(): Plan {
+  const plan = planWith(1, [
+    { kind: 'damage', atMs: 3_000, node: 1, downMs: 200, damage: 'storeValue', position: 0.7 },
+    { kind: 'damage', atMs: 4_000, node: 1, downMs: 200, damage: 'misdirected', position: 0.1 },
+    { kind: 'changeMember', atMs: 6_000, node: 2, change: 'remove' },
+    { kind: 'changeMember', atMs: 6_500, node: 1, change: 'transfer' },
+    { kind: 'join', atMs: 7_000, node: 3, name: 's1' },
+  ]);
+  const spares = plan.machines.slice(0, 1).map((machine) => ({ ...machine, name: 's1' }));
+  return { ...withPuts(plan), spares, knobs: { ...plan.knobs, snapshotLogEntriesMax: 10 } };
 }
 
 /** The leader's disk fills permanently, while the others have free space. */

@@ -3,6 +3,7 @@
 // (storage/README.md), so the node could not be required to detect it.
 
 import { assertNever } from '../../../base/assert.js';
+import { isSameBytes } from '../../../base/bytes.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../../kv/records/schema.js';
 import type { StoreRecord } from '../../../kv/store.js';
 import { sectorBytes, type VirtualFile } from '../disk/file.js';
@@ -68,6 +69,16 @@ export function corruptDisk(
     default:
       return assertNever(kind);
   }
+}
+
+/** Whether `records` still contain one of the corrupted records. */
+export function hasCorruptedRecord(
+  records: readonly StoreRecord[],
+  corrupted: readonly CorruptedRecord[],
+): boolean {
+  return corrupted.some(({ written, isNow }) =>
+    records.some(({ key, value }) => key === written.key && isSameBytes(value, isNow)),
+  );
 }
 
 /** Changes the stored state hash so that it no longer matches the log, while every record stays valid. */

@@ -19,7 +19,7 @@ import type { Violations } from '../../checkers/violations.js';
 import { roll32, streamOf } from '../hash-rng.js';
 import { corruptionOutcomes } from '../../plan/fault-rules.js';
 import { type CrashFault, type CrashPhase, type CorruptionFault, nextOf } from '../../plan/faults.js';
-import { corruptDisk, type CorruptedRecord } from './corruption.js';
+import { corruptDisk, hasCorruptedRecord, type CorruptedRecord } from './corruption.js';
 import { repairDisk } from './disk-faults.js';
 import type { MachinePlan, Plan } from '../../plan/plan.js';
 import type { CountName } from '../../run/coverage.js';
@@ -601,7 +601,8 @@ export class Machine {
 
   private onEvent(event: NodeEvent): void {
     this.context.event(this, event);
-    if (event.kind === 'votesAgain') this.lacksAcknowledged = false;
+    // A repair of the log keeps the store, with any corruption that is still undetected.
+    if (event.kind === 'votesAgain') this.lacksAcknowledged = hasCorruptedRecord(this.records(), this.rotten);
     if (event.kind === 'damageFound' && !this.wasCorrupted) {
       // A crash alone must never cost a member its log. Report the violation here, because the repair that
       // follows would hide the bug.
