@@ -121,7 +121,9 @@ function check(seed: number): void {
     if (call.verdict !== 'got') expect(call.error.outcome).toBe('none');
   }
   expect(engine.pendingCount).toBe(0);
-  // The client still works, and leaves nothing behind.
+  // The client still works, and leaves nothing behind. Random delays could add up to this call's deadline.
+  world.latencyMs = () => 1;
+  cluster.commitMs = () => 1;
   const last = harness.put('last', 'last');
   world.run(10_000);
   expect(last.verdict, `seed ${seed}`).toBe('OK');
@@ -135,6 +137,10 @@ function check(seed: number): void {
 
 test('under random faults no write is duplicated, lost or given a wrong outcome', () => {
   fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
+});
+
+test('the client works after a run that ends with long delays', () => {
+  check(1_730_050_784);
 });
 
 test('the runs cover every kind of outcome', () => {
