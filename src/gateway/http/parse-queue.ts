@@ -54,6 +54,7 @@ export class ParseQueue {
     this.waiting.delete(start);
     const startedMs = clock.nowMs();
     start();
-    timers.set(Math.ceil(clock.nowMs() - startedMs), () => this.next());
+    // If other work uses up the pause, the timer fires before any socket is read. `defer` waits for that read.
+    timers.set(Math.ceil(clock.nowMs() - startedMs), () => timers.defer(() => this.next()));
   }
 }

@@ -6,9 +6,14 @@ import { ParseQueue } from '../../../src/gateway/http/parse-queue.js';
 test('a body waits for as long as the previous one took, and is dropped if its caller leaves', async () => {
   let nowMs = 0;
   const timers: [number, () => void][] = [];
+  const deferred: (() => void)[] = [];
   const queue = new ParseQueue({
     clock: { nowMs: () => nowMs, wallMs: () => nowMs },
-    timers: { set: (...timer) => timers.push(timer), clear: () => undefined, defer: () => undefined },
+    timers: {
+      set: (...timer) => timers.push(timer),
+      clear: () => undefined,
+      defer: (callback) => void deferred.push(callback),
+    },
   });
   const parsed: string[] = [];
   const run = (name: string, signal = new AbortController().signal): Promise<string> =>
@@ -23,6 +28,8 @@ test('a body waits for as long as the previous one took, and is dropped if its c
   caller.abort();
   expect([parsed, timers[0]?.[0]]).toEqual([['invalid'], 70]);
   timers[0]?.[1]();
+  expect(parsed, 'the next body also waits until the sockets have been read').toEqual(['invalid']);
+  deferred[0]?.();
   expect(parsed).toEqual(['invalid', 'valid']);
   expect(await results).toMatchObject([
     { reason: { message: 'invalid' } },
@@ -30,5 +37,6 @@ test('a body waits for as long as the previous one took, and is dropped if its c
     { value: 'valid' },
   ]);
   timers[1]?.[1]();
+  deferred[1]?.();
   expect(await run('later')).toBe('later');
 });
