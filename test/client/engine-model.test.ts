@@ -139,7 +139,7 @@ test('under random faults no write is duplicated, lost or given a wrong outcome'
   fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
 });
 
-test('the client works after a run that ends with long delays', () => {
+test('the last put succeeds after a run whose network had long delays', () => {
   check(1_730_050_784);
 });
 

@@ -118,7 +118,7 @@ export class MemberFaults {
     });
   }
 
-  /** While another member is missing acknowledged entries, at least three voters must remain. */
+  /** While another member has a corrupt log or store, at least three voters must remain. */
   private mayRemove(removed: Machine): boolean {
     const { machines } = this.world;
     if (!machines.some((machine) => machine.lacksAcknowledged && machine !== removed)) return true;

@@ -129,8 +129,8 @@ export class Machine {
   /** Whether its disk was corrupted or rolled back. */
   private wasCorrupted = false;
   /**
-   * Whether the node has yet to recover acknowledged entries that corruption destroyed, even if it has not
-   * detected the corruption.
+   * Whether the node has yet to recover log entries or store records that corruption destroyed, even if it
+   * has not detected the corruption.
    */
   lacksAcknowledged = false;
   /** Whether its data may conflict with its peers' data or with its own acknowledgements. */
