@@ -24,6 +24,8 @@ export class AvailabilityChecker {
   constructor(options: AvailabilityOptions) {
     this.options = options;
     const { scheduler, steady, untilMs } = options;
+    // Shrinking can end the safety phase before the steady phase begins.
+    if (untilMs <= steady.fromMs) return;
     scheduler.schedule(steady.fromMs * 1_000, 'workload', undefined, () => {
       this.electionsBefore = options.electionCount();
     });

@@ -4,9 +4,11 @@
 // guarantees.
 
 import type { Prng } from '../../../base/prng.js';
+import { defaultRaftConfig } from '../../../raft/config.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
 import type { Knobs, Plan, PlannedOperation, Steadiness } from '../plan.js';
 import { ordinaryReplication } from '../timings.js';
+import { countQuorumGaps, type Pause } from './quorum-gaps.js';
 
 /** The plan fields that these scenarios override. */
 type SlowScenario = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> &
@@ -34,8 +36,8 @@ export function farAway(random: Prng, plan: Plan): SlowScenario {
 export function starved(random: Prng, plan: Plan): SlowScenario {
   const fromMs = 8_000;
   const restMsMax = random.pick([200, 400, 700]);
-  const faults = plan.machines.flatMap((_, node) => {
-    const pauses: Fault[] = [];
+  const pausesByNode = plan.machines.map((_, node) => {
+    const pauses: (Fault & Pause)[] = [];
     let atMs = fromMs + random.integer(0, 500);
     while (atMs < safetyMs - 1_000) {
       const forMs = random.integer(restMsMax / 4, restMsMax);
@@ -45,7 +47,8 @@ export function starved(random: Prng, plan: Plan): SlowScenario {
     }
     return pauses;
   });
-  return { ...steadyWorld(random, plan, faults, { fromMs, electionsMax: 0, silenceMsMax: 6_000 }) };
+  const electionsMax = countQuorumGaps(pausesByNode, defaultRaftConfig.electionTimeoutMsMin);
+  return steadyWorld(random, plan, pausesByNode.flat(), { fromMs, electionsMax, silenceMsMax: 6_000 });
 }
 
 /**

@@ -1,0 +1,56 @@
+// Predicts from a plan's pauses how often check-quorum (Raft dissertation §6.2) may depose a leader. Pauses
+// that are each shorter than the election timeout can still interleave so that a round trip takes longer.
+
+/** The time from `atMs` for which a process does not run. */
+export interface Pause {
+  readonly atMs: number;
+  readonly forMs: number;
+}
+
+/** An upper bound for one message on the calm network of the slow scenarios. */
+const messageMsMax = 5;
+
+/**
+ * Counts the times that any node, if it were the leader, would run without having heard from a quorum for
+ * `timeoutMs`. Each node's pauses must be sorted, and each node must run for at most one heartbeat interval
+ * between two of them, so that a leader starts one heartbeat round whenever it resumes.
+ */
+export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], timeoutMs: number): number {
+  const responsesNeeded = Math.floor(pausesByNode.length / 2);
+  if (responsesNeeded === 0) return 0;
+  let gaps = 0;
+  for (const [node, leader] of pausesByNode.entries()) {
+    const contacts = pausesByNode
+      .filter((_, other) => other !== node)
+      .map((peer) => contactsOf(leader, peer));
+    for (const [at, { atMs, forMs }] of leader.entries()) {
+      const resumedMs = atMs + forMs;
+      const lastContactsMs = contacts.map(
+        (all) => all.findLast(({ latestMs }) => latestMs <= resumedMs)?.earliestMs ?? leader[0]?.atMs ?? 0,
+      );
+      const quorumContactMs = lastContactsMs.sort((a, b) => b - a)[responsesNeeded - 1] ?? 0;
+      const runsUntilMs = leader[at + 1]?.atMs ?? resumedMs;
+      if (runsUntilMs - quorumContactMs > timeoutMs) gaps++;
+    }
+  }
+  return gaps;
+}
+
+/** For each heartbeat round, the bounds of the time at which the leader reads the peer's response. */
+function contactsOf(
+  leader: readonly Pause[],
+  peer: readonly Pause[],
+): { earliestMs: number; latestMs: number }[] {
+  const readMs = (sentMs: number, messageMs: number): number =>
+    runsAt(leader, runsAt(peer, sentMs + messageMs) + messageMs);
+  return leader.map(({ atMs, forMs }) => ({
+    earliestMs: readMs(atMs + forMs, 0),
+    latestMs: readMs(atMs + forMs, messageMsMax),
+  }));
+}
+
+/** The first time from `fromMs` on at which the process runs. */
+function runsAt(pauses: readonly Pause[], fromMs: number): number {
+  const pause = pauses.find(({ atMs, forMs }) => atMs <= fromMs && fromMs < atMs + forMs);
+  return pause === undefined ? fromMs : pause.atMs + pause.forMs;
+}
