@@ -7,13 +7,15 @@ export interface Pause {
   readonly forMs: number;
 }
 
-/** An upper bound for one message on the calm network of the slow scenarios. */
+/** Nearly all messages of the `starved` scenario arrive within this time. */
 const messageMsMax = 5;
+/** A machine's clock runs at most this much faster than simulated time. */
+const clockRateMax = 1.01;
 
 /**
  * Counts the times that any node, if it were the leader, would run without having heard from a quorum for
- * `timeoutMs`. Each node's pauses must be sorted, and each node must run for at most one heartbeat interval
- * between two of them, so that a leader starts one heartbeat round whenever it resumes.
+ * `timeoutMs`. This is an upper bound for the real leader. Each node's pauses must be sorted. A leader is
+ * assumed to send heartbeats whenever it resumes, which holds after any pause of a heartbeat interval.
  */
 export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], timeoutMs: number): number {
   const responsesNeeded = Math.floor(pausesByNode.length / 2);
@@ -30,7 +32,14 @@ export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], tim
       );
       const quorumContactMs = lastContactsMs.sort((a, b) => b - a)[responsesNeeded - 1] ?? 0;
       const runsUntilMs = leader[at + 1]?.atMs ?? resumedMs;
-      if (runsUntilMs - quorumContactMs > timeoutMs) gaps++;
+      const nextContactsMs = contacts.map(
+        (all) => all.find(({ latestMs }) => latestMs > resumedMs)?.latestMs ?? runsUntilMs,
+      );
+      const silentUntilMs = Math.min(
+        runsUntilMs,
+        nextContactsMs.sort((a, b) => a - b)[responsesNeeded - 1] ?? Infinity,
+      );
+      if ((silentUntilMs - quorumContactMs) * clockRateMax > timeoutMs) gaps++;
     }
   }
   return gaps;
