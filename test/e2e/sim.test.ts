@@ -36,6 +36,12 @@ describe('seeds', () => {
     expect(readdirSync(cwd)).toEqual([]);
   });
 
+  test('have enough memory for six watchers of large values', async () => {
+    const args = ['sim', '--seeds', '1', '--seed', '9402598', '--no-shrink'];
+    const { code, stdout, stderr } = await runCommand(args, { cwd: temporaryDirectory() });
+    expect([code, stdout], stderr).toEqual([0, expect.stringContaining('1 passed, 0 failed')]);
+  });
+
   test('print one JSON document, and accept a string as seed', async () => {
     const parts = ['sim', '--seeds', '2', '--seed', 'b713c12', ...quick, '--json', '--workers', '1'];
     const { code, stdout, stderr } = await runCommand(parts);

@@ -11,8 +11,8 @@ export type SimWorker = typeof simWorker;
 
 /** A run normally takes seconds, so one that takes this long is treated as hung. */
 const jobTimeoutMs = 300_000;
-/** Heap limit of one worker. */
-const heapMegabytesMax = 256;
+/** Heap limit of one worker. A run keeps every value that its clients read, which can need over 256 MiB. */
+const heapMegabytesMax = 512;
 
 /** A job's result, or `undefined` if the pool was stopped first. */
 export type JobResult = Exclude<WorkerResponse, { kind: 'shrinking' }> | undefined;
