@@ -12,6 +12,10 @@ import {
 } from './test/tiers.js';
 import { testTimeoutMs } from './test/waiting.js';
 
+// Tests connect only to their own servers. With this variable, each of the thousands of Node processes that they
+// start would first parse the certificates, which takes longer than a short command does.
+delete process.env['NODE_EXTRA_CA_CERTS'];
+
 /** Settings of every tier. */
 export const common = {
   // Native addons and child processes do not work reliably in worker threads.
