@@ -219,7 +219,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   } finally {
     await backup?.close();
   }
-  optimizeEarly();
+  optimizeEarly(server.load);
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
