@@ -41,7 +41,17 @@ interface Run {
 const worker = `trap 'echo $$ > cleaning; until [ -e finish ]; do sleep 0.05; done; exit' TERM
 echo $$ > worker; while :; do sleep 0.05; done`;
 
-function start(verb: Verb, script: string, onTerminal: boolean): Run {
+/** Blocks kvorum after it has started the command and before it learns the pid, as a busy machine can. */
+const stallInSpawn = `const { prototype } = require('node:child_process').ChildProcess;
+const { spawn } = prototype;
+prototype.spawn = function (options) {
+  const result = spawn.call(this, options);
+  if (options.args.at(-1).endsWith('main.sh'))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${2 * waitTimeoutMs});
+  return result;
+};`;
+
+function start(verb: Verb, script: string, onTerminal: boolean, preload?: string): Run {
   const [directory, name] = [temporaryDirectory(), `locks/${++names}`];
   writeFileSync(join(directory, 'worker.sh'), worker);
   writeFileSync(join(directory, 'main.sh'), script);
@@ -49,7 +59,12 @@ function start(verb: Verb, script: string, onTerminal: boolean): Run {
     verb === 'watch'
       ? ['watch', 'watched', '--from', `${revision}`, '--exec', '. ./main.sh']
       : [verb, name, '--ttl', `${2 * waitTimeoutMs}ms`, '--', 'sh', 'main.sh'];
-  const options = { environment: shared.environment, cwd: directory, ownGroup: true, keepsInput: true };
+  const environment = { ...shared.environment };
+  if (preload !== undefined) {
+    writeFileSync(join(directory, 'preload.cjs'), preload);
+    environment['NODE_OPTIONS'] = '--require ./preload.cjs';
+  }
+  const options = { environment, cwd: directory, ownGroup: true, keepsInput: true };
   if (!onTerminal) return { command: startCommand(args, options), directory, name };
   // The shell stays, so that the terminal does not hang up and end the processes by itself.
   const line = `${[process.execPath, commandPath, ...args].map((arg) => `'${arg}'`).join(' ')}; echo $? > code; read x`;
@@ -105,4 +120,17 @@ describe.each([false, ...(hasScript ? [true] : [])])('on a terminal: %s', (onTer
     await untilGone(pids);
     expect(await exitCodeOf(run)).toBe(onTerminal ? 137 : null);
   });
+
+  test.runIf(process.platform === 'linux').each<Verb>(['lock', 'elect', 'watch'])(
+    '%s leaves nothing running after SIGKILL while it starts the command',
+    async (verb) => {
+      const script = `echo $PPID > kvorum; (sleep 900 & echo $! > a); env -i sleep 900 & echo $! > b
+echo $$ > c; exec sleep 900`;
+      const run = start(verb, script, onTerminal, stallInSpawn);
+      const pids = [await pidIn(run, 'a'), await pidIn(run, 'b'), await pidIn(run, 'c')];
+      process.kill(await pidIn(run, 'kvorum'), 'SIGKILL');
+      await untilGone(pids);
+      expect(await exitCodeOf(run)).toBe(onTerminal ? 137 : null);
+    },
+  );
 });

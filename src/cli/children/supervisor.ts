@@ -6,7 +6,8 @@ import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process'
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
-import { processInfo, runningJobs, signalJob, type Job } from './job.js';
+import { runningJobs, signalJob, type Job } from './job.js';
+import { processInfo } from './process-table.js';
 import { Watchdog } from './watchdog.js';
 
 /** How long the remaining processes get to clean up after a signal, before a stronger signal is sent. */
@@ -33,21 +34,34 @@ export class Supervisor implements AsyncDisposable {
   /** The signals that the jobs have received. */
   readonly #received = new Set<NodeJS.Signals>();
   #jobs: readonly Job[] = [];
+  /**
+   * The job that `spawn` starts next. The watchdog receives it in advance, because a command runs before its
+   * pid can be reported, and kvorum may be killed in between.
+   */
+  #nextJob = this.#createJob();
 
-  /** Starts a command like Node's `spawn`, and tracks it as a job. */
+  constructor() {
+    this.#setJobs([]);
+  }
+
+  /** Starts a command like Node's `spawn`, and tracks it as a job. Await `ready` before starting another. */
   spawn(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
-    const marker = this.#sharesGroup ? `KVORUM_JOB_${randomBytes(8).toString('hex')}` : undefined;
-    const env = marker === undefined ? options.env : { ...options.env, [marker]: '1' };
-    const session = processInfo(process.pid)?.session;
+    const env = { ...(options.env ?? process.env), [this.#nextJob.marker]: '1' };
     const child = spawn(program, args, { ...options, env, detached: !this.#sharesGroup });
     if (child.pid === undefined) return child;
-    const job: Job = { pid: child.pid, marker, session, hasExited: false };
+    const job: Job = { ...this.#nextJob, pid: child.pid };
+    this.#nextJob = this.#createJob();
     this.#setJobs([...this.#jobs, job]);
     child.once('exit', () => {
       job.hasExited = true;
       this.#setJobs(this.#jobs);
     });
     return child;
+  }
+
+  /** Resolves when the watchdog is certain to receive the next job, even if kvorum is killed. */
+  ready(): Promise<void> {
+    return this.#watchdog.flushed();
   }
 
   /** Passes on a signal that kvorum has received. */
@@ -108,6 +122,15 @@ export class Supervisor implements AsyncDisposable {
 
   #setJobs(jobs: readonly Job[]): void {
     this.#jobs = jobs;
-    this.#watchdog.guard(jobs);
+    this.#watchdog.guard([...jobs, this.#nextJob]);
+  }
+
+  #createJob(): Job {
+    return {
+      marker: `KVORUM_JOB_${randomBytes(8).toString('hex')}`,
+      sharesGroup: this.#sharesGroup,
+      session: processInfo(process.pid)?.session,
+      hasExited: false,
+    };
   }
 }

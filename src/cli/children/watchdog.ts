@@ -14,6 +14,7 @@ const program = fileURLToPath(new URL('../../../dist/cli/children/watchdog-proce
 
 export class Watchdog {
   readonly #input: Socket;
+  #lastWrite = Promise.resolve();
 
   constructor() {
     const child = spawn(process.execPath, [program], {
@@ -37,7 +38,17 @@ export class Watchdog {
    * started yet.
    */
   guard(jobs: readonly Job[]): void {
-    this.#input.write(`${JSON.stringify(jobs)}\n`);
+    this.#lastWrite = new Promise((resolve) =>
+      this.#input.write(`${JSON.stringify(jobs)}\n`, () => resolve()),
+    );
+  }
+
+  /**
+   * Resolves when the latest list is in the pipe, or the watchdog has exited. While the pipe is full, lists wait
+   * in this process and would be lost with it.
+   */
+  flushed(): Promise<void> {
+    return this.#lastWrite;
   }
 
   /** Lets the watchdog exit without killing anything. */

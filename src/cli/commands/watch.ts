@@ -88,6 +88,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     for await (const batch of watch) {
       if (batch.kind === 'changes') next = batch.revision;
       for (const notice of noticesOf(batch)) {
+        await supervisor?.ready();
         if (endedBy !== undefined) return;
         await deliver(notice, flags, supervisor);
       }
