@@ -46,8 +46,10 @@ const stallInSpawn = `const { prototype } = require('node:child_process').ChildP
 const { spawn } = prototype;
 prototype.spawn = function (options) {
   const result = spawn.call(this, options);
-  if (options.args.at(-1).endsWith('main.sh'))
+  if (options.args.at(-1).endsWith('main.sh')) {
+    require('node:fs').writeFileSync('stalled', process.pid + '\\n');
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${2 * waitTimeoutMs});
+  }
   return result;
 };`;
 
@@ -124,11 +126,11 @@ describe.each([false, ...(hasScript ? [true] : [])])('on a terminal: %s', (onTer
   test.runIf(process.platform === 'linux').each<Verb>(['lock', 'elect', 'watch'])(
     '%s leaves nothing running after SIGKILL while it starts the command',
     async (verb) => {
-      const script = `echo $PPID > kvorum; (sleep 900 & echo $! > a); env -i sleep 900 & echo $! > b
+      const script = `(sleep 900 & echo $! > a); env -i sleep 900 & echo $! > b
 echo $$ > c; exec sleep 900`;
       const run = start(verb, script, onTerminal, stallInSpawn);
       const pids = [await pidIn(run, 'a'), await pidIn(run, 'b'), await pidIn(run, 'c')];
-      process.kill(await pidIn(run, 'kvorum'), 'SIGKILL');
+      process.kill(await pidIn(run, 'stalled'), 'SIGKILL');
       await untilGone(pids);
       expect(await exitCodeOf(run)).toBe(onTerminal ? 137 : null);
     },

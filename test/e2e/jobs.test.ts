@@ -1,4 +1,4 @@
-// The supervisor and its watchdog find a job's processes while they start and change programs, and leave all
+// The supervisor and its watchdog find a job's processes while they start and call execve(2), and leave all
 // other processes alone.
 
 import { randomBytes } from 'node:crypto';
@@ -21,21 +21,28 @@ function startExecLoop(marker: string) {
 
 describe.runIf(process.platform === 'linux')('with /proc', () => {
   describe.each([true, false])('a job that shares the group: %s', (sharesGroup) => {
-    test('is still running while its process changes programs', () => {
+    test('is still running while its process calls execve', () => {
       const marker = newMarker();
-      const job = { marker, sharesGroup, session: startExecLoop(marker).child.pid, hasExited: false };
+      const { child } = startExecLoop(marker);
+      const job = { marker, sharesGroup, session: sharesGroup ? child.pid : undefined, hasExited: false };
       // Each copy reads the environment again, which is much faster than a whole scan.
-      const copies = Array.from({ length: sharesGroup ? 200 : 3 }, () => job);
+      const copies = Array.from({ length: sharesGroup ? 200 : 3 }, () => ({ ...job }));
       for (let scan = 0; scan < 10; scan++) expect(runningJobs(copies)).toHaveLength(copies.length);
     });
 
-    test("does not signal another job's process while that changes programs", () => {
+    test("does not signal another job's process while that calls execve", () => {
       const { child } = startExecLoop(newMarker());
-      const job = { marker: newMarker(), sharesGroup, session: child.pid, hasExited: false };
+      const job = {
+        marker: newMarker(),
+        sharesGroup,
+        session: sharesGroup ? child.pid : undefined,
+        hasExited: false,
+      };
       // With real signals, a failure of this test could kill unrelated programs.
       using kill = vi.spyOn(process, 'kill').mockReturnValue(true);
       for (let scan = 0; scan < 20; scan++) signalJob(job, 'SIGKILL');
       expect(kill).not.toHaveBeenCalled();
+      expect(processRuns(Number(child.pid))).toBe(true);
     });
   });
 
@@ -51,11 +58,12 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
 
   test('a watchdog that has fallen behind still kills the last command', async () => {
     const built = (name: string) => new URL(`../../dist/cli/children/${name}.js`, import.meta.url).href;
-    // The lists of 150 jobs overflow the pipe. The stopped watchdog continues only if `ready` waits for it.
+    // The lists of 150 jobs overflow the pipe. The watchdog drains it before the kill only if `ready` waits.
     const program = `import { Supervisor } from '${built('supervisor')}';
       import { processTable } from '${built('process-table')}';
       const supervisor = new Supervisor();
       const watchdog = processTable().find(({ parent }) => parent === process.pid).pid;
+      process.on('exit', () => process.kill(watchdog, 'SIGCONT'));
       process.kill(watchdog, 'SIGSTOP');
       for (let i = 0; i < 150; i++) supervisor.spawn('true', [], { stdio: 'ignore' });
       setImmediate(() => process.kill(watchdog, 'SIGCONT'));

@@ -26,16 +26,22 @@ export interface Job {
 /** The jobs that still have a process, or may have one that cannot be identified yet. */
 export function runningJobs(jobs: readonly Job[]): readonly Job[] {
   // Scan twice: one scan can miss a child whose parent forks and exits during that scan.
-  const tables = [processTable(), processTable()];
+  const finished = new Set(finishedJobs(finishedJobs(jobs)));
+  return jobs.filter((job) => !finished.has(job));
+}
+
+function finishedJobs(jobs: readonly Job[]): readonly Job[] {
+  if (jobs.length === 0) return [];
+  const table = processTable();
   return jobs.filter((job) => {
-    const mayBeMarked = (info: ProcessInfo): boolean => hasVariable(info, job.marker) !== false;
-    return tables.some((table) => targetsOf(job, table, mayBeMarked).some((target) => send(target, 0)));
+    const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) !== false;
+    return !targetsOf(job, table, mayBeMarked).some((target) => send(target, 0));
   });
 }
 
 /** Signals the processes that are known to belong to the job. */
 export function signalJob(job: Job, signal: NodeJS.Signals): void {
-  const isMarked = (info: ProcessInfo): boolean => hasVariable(info, job.marker) === true;
+  const isMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) === true;
   for (const target of targetsOf(job, processTable(), isMarked)) send(target, signal);
 }
 
@@ -48,7 +54,9 @@ function targetsOf(
   if (!job.sharesGroup) {
     if (table === undefined) return job.pid === undefined ? [] : [-job.pid];
     // Without the pid, the job's session cannot be distinguished from that of a daemon which it has started.
-    const sessions = job.pid === undefined ? table.filter(isMarked).map(({ session }) => session) : [job.pid];
+    const others = table.filter(({ session }) => session !== job.session);
+    const sessions =
+      job.pid === undefined ? others.filter(isMarked).map(({ session }) => session) : [job.pid];
     // Programs such as `timeout` start further groups within the session.
     const groups = table.filter(({ session }) => sessions.includes(session)).map(({ group }) => group);
     // To kill(2), 0 means the caller's group and -1 means every process.

@@ -12,11 +12,8 @@ export interface ProcessInfo {
    * Ctrl-C.
    */
   readonly isForeground: boolean;
-  /**
-   * The addresses of the program's code and environment, which change with execve(2). It is `undefined` while
-   * the kernel loads a program.
-   */
-  readonly layout: string | undefined;
+  /** The size of the environment, or `undefined` while execve(2) loads a program. */
+  readonly environmentBytes: number | undefined;
 }
 
 /**
@@ -31,7 +28,8 @@ export function processInfo(pid: number): ProcessInfo | undefined {
   const [state, parent, group, session, , foregroundGroup] = fields;
   // A process whose main thread has exited shows as a zombie while its other threads run.
   if ((state === 'Z' || state === 'X') && Number(fields[17]) <= 1) return undefined;
-  const [memoryBytes, codeStart, environmentStart] = [fields[20], fields[23], fields[47]];
+  const [memoryBytes, codeStart] = [fields[20], fields[23]];
+  const [environmentStart = 0, environmentEnd = 0] = fields.slice(47, 49).map(Number);
   // The kernel sets the code address after the environment. Kernel threads have neither, and no memory.
   const isLoading = codeStart === '0' && memoryBytes !== '0';
   return {
@@ -40,7 +38,7 @@ export function processInfo(pid: number): ProcessInfo | undefined {
     group: Number(group),
     session: Number(session),
     isForeground: group === foregroundGroup,
-    layout: isLoading ? undefined : `${codeStart}:${environmentStart}`,
+    environmentBytes: isLoading ? undefined : environmentEnd - environmentStart,
   };
 }
 
@@ -50,17 +48,25 @@ export function processTable(): readonly ProcessInfo[] | undefined {
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && processInfo(Number(name))) || []);
 }
 
+/** These attempts outlast an execve(2) that waits for neither a CPU nor a disk. */
+const attemptsMax = 20;
+
 /**
- * Whether the process has the environment variable `name`. Returns `undefined` if that is unknown because the
- * process has been in execve(2) since `info` was read: its environment then appears empty or truncated.
+ * Whether the process has the environment variable `name`; false if its environment cannot be read. Returns
+ * `undefined` if the process stays in execve(2), during which its environment appears empty or truncated.
  */
-export function hasVariable(info: ProcessInfo, name: string): boolean | undefined {
-  const environment = readProcFile(info.pid, 'environ');
-  if (environment === undefined) return false;
-  if (environment.includes(`${name}=`)) return true;
-  // Some sandboxes, such as gVisor, report no layout for any process.
-  if (info.layout === undefined) return processInfo(process.pid)?.layout === undefined ? false : undefined;
-  return processInfo(info.pid)?.layout === info.layout ? false : undefined;
+export function hasVariable(pid: number, name: string): boolean | undefined {
+  let wasLoading = false;
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const environment = readProcFile(pid, 'environ');
+    if (environment === undefined) return false;
+    if (environment.includes(`${name}=`)) return true;
+    const info = processInfo(pid);
+    if (info === undefined || info.environmentBytes === environment.length) return false;
+    wasLoading ||= info.environmentBytes === undefined;
+  }
+  // A sandbox that emulates /proc may report no addresses, so that every process appears to be loading.
+  return wasLoading && processInfo(process.pid)?.environmentBytes !== undefined ? undefined : false;
 }
 
 function readProcFile(pid: number, name: string): string | undefined {

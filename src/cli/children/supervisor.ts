@@ -1,6 +1,6 @@
 // Runs users' commands for `lock`, `elect` and `watch --exec`. The supervisor forwards signals to every
-// process of a command and waits for those processes to exit. No process is left running, even if kvorum
-// itself is killed.
+// process of a command and waits for those processes to exit. If kvorum itself is killed, the watchdog
+// kills them.
 
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -59,7 +59,7 @@ export class Supervisor implements AsyncDisposable {
     return child;
   }
 
-  /** Resolves when the watchdog is certain to receive the next job, even if kvorum is killed. */
+  /** Resolves when the next job is in the watchdog's pipe, or the watchdog has exited. */
   ready(): Promise<void> {
     return this.#watchdog.flushed();
   }
