@@ -138,3 +138,13 @@ describe('the corruption limits', () => {
     );
   });
 });
+
+it('a plan that limits elections has no bit flips, which close links between members', () => {
+  // With bit flips, seed 9600033 loses its only quorum link while a node is down.
+  const attacked = [...plans, planOf(9_600_033)].filter(({ families }) => families.includes('stranger'));
+  const flips = ({ faults }: Plan): boolean => faults.some(({ kind }) => kind === 'wrongTerm');
+  const steady = attacked.filter((plan) => plan.steady !== undefined);
+  expect(steady.length).toBeGreaterThan(0);
+  expect(steady.filter(flips).map(({ seed }) => seed)).toEqual([]);
+  expect(attacked.some(flips)).toBe(true);
+});

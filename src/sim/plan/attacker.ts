@@ -42,7 +42,10 @@ export function withAttacker(random: Prng, plan: Plan): Plan {
     const fates = { unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
     faults.push({ kind: 'crash', atMs, node, downMs: 2_000, machine: 'kill', ...fates });
   }
-  for (let left = random.integer(0, 3); left > 0; left--) {
+  // A flipped term closes the link. If the leader needs that link for its quorum and reconnecting is slow, it
+  // must step down, which a run that limits elections does not allow for.
+  const flips = plan.steady === undefined ? random.integer(0, 3) : 0;
+  for (let left = flips; left > 0; left--) {
     const atMs = random.integer(bootstrappedMs, safetyMs - 1);
     const from = random.pick(names);
     const to = random.pick(names.filter((name) => name !== from));
