@@ -107,6 +107,25 @@ describe('shrinking', () => {
   });
 });
 
+describe('shrinking a violation of the availability limits', () => {
+  const steadyPlan = planOf(2, { shape: 'widowed' });
+
+  it('keeps the workload, machines and settings that the limits assume', () => {
+    const check = ({ faults }: Plan): Violation | undefined =>
+      faults.some(({ kind }) => kind === 'stuckDisk')
+        ? violation('steadiness', steadyPlan.safetyMs)
+        : undefined;
+    const { plan: small } = shrinkPlan(steadyPlan, { check });
+    expect(small.faults).toMatchObject([{ kind: 'stuckDisk' }]);
+    expect(small.safetyMs).toBeLessThan(steadyPlan.safetyMs);
+    expect(small).toEqual({ ...endingAt(steadyPlan, small.safetyMs), faults: small.faults });
+  });
+
+  it('shrinks such a plan fully if it violates another invariant', () => {
+    expect(sizeOf(shrinkPlan(steadyPlan, { check: needy }).plan)).toBe(3);
+  });
+});
+
 describe('the steps', () => {
   it('keep indexes and names consistent', () => {
     for (let seed = 1; seed <= 60; seed++) {

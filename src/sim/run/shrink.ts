@@ -99,6 +99,9 @@ class Shrinker {
   }
 
   run(): ShrinkResult {
+    // The limits in `Plan.steady` assume the plan's workload, machines and settings. A correct cluster would
+    // violate them too if, for example, no client were left to write.
+    const keepsSetup = this.violation.id === 'steadiness';
     let previous: Plan | undefined;
     // Remove large chunks first, which makes all later runs shorter.
     for (let parts = coarseParts; previous !== this.best || parts !== Infinity;) {
@@ -106,13 +109,15 @@ class Shrinker {
       if (previous === this.best) parts = Infinity;
       previous = this.best;
       this.cutEnd();
-      this.dropClients();
-      this.removeOperations(parts);
+      if (!keepsSetup) {
+        this.dropClients();
+        this.removeOperations(parts);
+      }
       this.removeFaults(parts);
-      this.dropMachines();
+      if (!keepsSetup) this.dropMachines();
     }
     this.cutEnd();
-    this.simplify();
+    if (!keepsSetup) this.simplify();
     return { plan: this.best, violation: this.violation, runs: this.runs };
   }
 
