@@ -2,6 +2,7 @@
 
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { fastExports } from './test/fast-exports.js';
 import {
   isolatedFiles,
   longestFiles,
@@ -48,6 +49,7 @@ class LongestFirst extends BaseSequencer {
 const e2eFiles = ['test/e2e/**/*.test.ts', ...isolatedFiles, ...mockingFiles];
 
 export default defineConfig({
+  plugins: [fastExports],
   test: {
     ...common,
     experimental: { fsModuleCache: true },

@@ -5,6 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { common } from '../../vitest.config.js';
+import { fastExports } from '../fast-exports.js';
 import { mutants } from './list.js';
 import { applyMutant, readSource } from './mutant.js';
 
@@ -21,6 +22,7 @@ const texts = new Map(
 
 export default defineConfig({
   plugins: [
+    fastExports,
     {
       name: 'mutant',
       enforce: 'pre',
