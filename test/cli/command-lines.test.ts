@@ -63,7 +63,7 @@ describe('an alias', () => {
     ['chaos', /--floors [^]*also --min-coverage/],
     ['lock', /--places <count> [^]*also --permits/],
     ['lease keep', /keep\|keep-alive/],
-    ['cert init', /--folder <folder> [^]*also --dir/],
+    ['cert init', /--folder <directory> [^]*also --dir/],
   ])('is listed beside the original in the help of %s', async (name, spellings) => {
     const commands = commandsOf(await createProgram(name.split(' ')));
     const help = commands.find((command) => nameOf(command) === name)?.helpInformation();

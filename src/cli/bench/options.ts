@@ -47,7 +47,7 @@ export function addBenchOptions(command: Command): void {
       count('--connections <count>', 'number of client connections that share the requests', 4, 1_000),
     )
     .addOption(count('--nodes <count>', 'number of nodes in the temporary cluster', 3, membersMax))
-    .option('--data-dir <folder>', 'parent directory for the data of the temporary cluster')
+    .option('--data-dir <directory>', 'parent directory for the data of the temporary cluster')
     .option('--tls', 'use mutual TLS in the temporary cluster')
     .option(
       '--failover',

@@ -102,7 +102,7 @@ export function addChaosCommand(program: Command): void {
     )
     .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
     .addOption(
-      new Option('--out <folder>', 'new or empty directory for the report, history, faults and logs'),
+      new Option('--out <directory>', 'new or empty directory for the report, history, faults and logs'),
     )
     .option('--tls', 'use mutual TLS in the cluster that chaos starts')
     .addOption(

@@ -35,7 +35,7 @@ function addSave(backup: Command): void {
     .option('--from <node>', 'node to take the backup from (default: a follower)')
     .option('--current-only', 'save only current values, without history')
     .option(
-      '--data-dir <folder>',
+      '--data-dir <directory>',
       'back up the data directory of a stopped node, including the end of its log, instead of a running cluster',
     )
     .option(
@@ -91,7 +91,7 @@ function addVerify(backup: Command): void {
     .description('read backups completely and verify their checksums')
     .argument('<files...>', files)
     .option(
-      '--rehearse <folder>',
+      '--rehearse <directory>',
       'also test a restore of each backup in this directory, which needs space for all the data, and delete the result',
     )
     .option('--json', 'print JSON: one line per backup')

@@ -29,7 +29,7 @@ const daysMax = 36_500;
 function addFlags(command: Command): Command {
   return command
     .addOption(
-      aliasedOption('--folder <folder>', '--dir', 'directory of the certificates').default(
+      aliasedOption('--folder <directory>', '--dir', 'directory of the certificates').default(
         defaultCertDirectory,
       ),
     )

@@ -41,7 +41,10 @@ export function addDevCommand(program: Command): void {
       new Option('--nodes <count>', 'number of nodes (default: 3)').argParser(integerParser(1, membersMax)),
     )
     .addOption(
-      new Option('--data-dir <folder>', 'directory for the data of all nodes, which is kept across restarts')
+      new Option(
+        '--data-dir <directory>',
+        'directory for the data of all nodes, which is kept across restarts',
+      )
         .env('KVORUM_DATA_DIR')
         .default(join('.kvorum', 'dev')),
     )

@@ -64,7 +64,7 @@ function addToken(member: Command): void {
   member
     .command('token')
     .description('print a secret token that lets one node join with `kvorum start --join`')
-    .requiredOption('--data-dir <folder>', 'data directory of a member that runs on this machine')
+    .requiredOption('--data-dir <directory>', 'data directory of a member that runs on this machine')
     .addOption(timeOption('--ttl <time>', 'how long the token is valid').default(3_600_000, '1h'))
     .option('--json', 'print JSON: one document, or one line per record')
     .action(async ({ dataDir, ttl, json }: TokenFlags) => {

@@ -56,7 +56,7 @@ export function addStartCommand(program: Command): void {
       new Option('--node <id>', 'ID of this node (default: read from the data directory)').env('KVORUM_NODE'),
     )
     .addOption(
-      new Option('--data-dir <folder>', 'data directory of this node (default: .kvorum/<id>)').env(
+      new Option('--data-dir <directory>', 'data directory of this node (default: .kvorum/<id>)').env(
         'KVORUM_DATA_DIR',
       ),
     )
@@ -103,7 +103,7 @@ export function addStartCommand(program: Command): void {
     .addOption(auditOption())
     .addOption(auditFileOption())
     .addOption(logLevelOption())
-    .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
+    .addOption(new Option('--chaos-dir, --chaos-folder <directory>').hideHelp())
     .addOption(new Option('--dev-origin <origin>').hideHelp())
     .action(runStart);
   addBackupFlags(command);

@@ -55,7 +55,7 @@ function describeOption({ short, long, flags, description, argChoices }: Option)
 /** Derives the kind of a value from its placeholder in the help, such as `<file>`. */
 function valuesNamed(placeholder: string): Values {
   if (['file', 'files', 'path', 'plan', 'requests'].includes(placeholder)) return 'file';
-  return ['folder', 'directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
+  return ['directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
 }
 
 /** The first clause of a description, which fits beside a candidate in a menu. */

@@ -81,7 +81,10 @@ export function addSimCommand(program: Command): void {
         `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
       ),
     )
-    .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)
+    .option(
+      '--out <directory>',
+      `directory for failing plans and their traces (default: "${defaultDirectory}")`,
+    )
     .addOption(
       new Option('--workers <count>', 'number of worker threads')
         .argParser(integerParser(1, 256))
