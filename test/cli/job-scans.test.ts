@@ -7,6 +7,8 @@ interface FakeProcess {
   environment: string;
   /** The process is in execve(2) until its environment has been read this many times. */
   loadingReads?: number;
+  /** This many reads return only the first byte of the environment. */
+  truncatedReads?: number;
   onRead?: () => void;
 }
 
@@ -22,12 +24,14 @@ vi.mock('node:fs', () => ({
     if (file === 'environ') processes.get(Number(pid))?.onRead?.();
     const found = processes.get(Number(pid));
     if (found === undefined) throw new Error('ENOENT');
-    const { environment, loadingReads = 0 } = found;
+    const { environment, loadingReads = 0, truncatedReads = 0 } = found;
     if (file === 'environ') {
       found.loadingReads = loadingReads - 1;
+      found.truncatedReads = truncatedReads - 1;
+      if (truncatedReads > 0) return environment.slice(0, 1);
       return loadingReads > 0 ? '' : environment;
     }
-    const addresses = loadingReads > 0 ? {} : { 23: 1, 48: environment.length };
+    const addresses = loadingReads > 0 ? {} : { 23: 1, 47: 1000, 48: 1000 + environment.length };
     const fields = Object.assign(
       Array<number>(50).fill(0),
       ['S', 1, session, session],
@@ -71,6 +75,17 @@ test('a process that stays in execve counts as running, but gets no signal', () 
   processes.set(first, { environment: '', loadingReads: Infinity });
   signalJob(job, 'SIGKILL');
   expect([runningJobs([job]), signalled]).toEqual([[job], []]);
+});
+
+test('a truncated environment is read again', () => {
+  processes.set(first, { environment: 'JOB=1', truncatedReads: 5 });
+  signalJob(job, 'SIGTERM');
+  expect(signalled).toEqual([first]);
+});
+
+test('an environment that is always truncated does not delay the end of a job', () => {
+  processes.set(first, { environment: 'OTHER=1', truncatedReads: Infinity });
+  expect(runningJobs([job])).toEqual([]);
 });
 
 test('a job ends on a system that reports no addresses', () => {

@@ -48,7 +48,7 @@ export function processTable(): readonly ProcessInfo[] | undefined {
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && processInfo(Number(name))) || []);
 }
 
-/** These attempts outlast an execve(2) that waits for neither a CPU nor a disk. */
+/** Enough attempts to outlast an execve(2), unless it is descheduled or blocked on I/O. */
 const attemptsMax = 20;
 
 /**
@@ -65,6 +65,7 @@ export function hasVariable(pid: number, name: string): boolean | undefined {
     if (info === undefined || info.environmentBytes === environment.length) return false;
     wasLoading ||= info.environmentBytes === undefined;
   }
+  // A size that never matches counts as unreadable, so that it cannot delay a lock's release forever.
   // A sandbox that emulates /proc may report no addresses, so that every process appears to be loading.
   return wasLoading && processInfo(process.pid)?.environmentBytes !== undefined ? undefined : false;
 }
