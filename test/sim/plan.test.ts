@@ -144,7 +144,7 @@ it('a plan that limits elections has no bit flips, which close links between mem
   const attacked = [...plans, planOf(9_600_033)].filter(({ families }) => families.includes('stranger'));
   const flips = ({ faults }: Plan): boolean => faults.some(({ kind }) => kind === 'wrongTerm');
   const steady = attacked.filter((plan) => plan.steady !== undefined);
-  expect(steady.length).toBeGreaterThan(0);
+  expect(steady.map(({ seed }) => seed)).toContain(9_600_033);
   expect(steady.filter(flips).map(({ seed }) => seed)).toEqual([]);
   expect(attacked.some(flips)).toBe(true);
 });

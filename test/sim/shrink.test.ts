@@ -107,7 +107,7 @@ describe('shrinking', () => {
   });
 });
 
-describe('shrinking a violation of the availability limits', () => {
+describe('shrinking a steadiness violation', () => {
   const steadyPlan = planOf(2, { shape: 'widowed' });
 
   it('keeps the workload, machines and settings that the limits assume', () => {
