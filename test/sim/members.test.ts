@@ -164,3 +164,28 @@ describe('the membership checker', () => {
     expect(found(first, { ...applied, members: { index: 2, payload: first } })).toEqual(['members']);
   });
 });
+
+describe('the simulator leaves no corrupt node among two voters', () => {
+  const stop = (atMs: number, node: number, downMs: number): Fault => {
+    const fates = { unsynced: 'all', entries: 'all', machine: 'kill' } as const;
+    return { kind: 'crash', atMs, node, downMs, afterEffects: 0, ...fates };
+  };
+  const corrupt = (atMs: number, downMs: number): Fault => {
+    return { kind: 'damage', atMs, node: 2, downMs, damage: 'bitFlip', position: 0.3 };
+  };
+
+  it('when only a node that missed its own removal is running', () => {
+    const removal = [stop(2_000, 0, 3_200), change(3_500, 'remove', 0)];
+    const faults = [...removal, stop(5_000, 1, 2_000), stop(5_000, 2, 2_000), corrupt(6_000, 1_000)];
+    expect(run(3, faults).violations).toEqual([]);
+  });
+
+  it('when a removal is due while no node is running', () => {
+    const outage = [corrupt(2_000, 1_000), stop(2_500, 0, 500), stop(2_500, 1, 500)];
+    const { violations, coverage } = run(3, [...outage, change(2_800, 'remove', 0)]);
+    expect(violations).toEqual([]);
+    // The removal is never requested, so the leader does not have to reject it.
+    expect(coverage['member change refused'] ?? 0).toBe(0);
+    expect(coverage).toMatchObject({ 'member rebuilt': 1, 'member votes again': 1 });
+  });
+});

@@ -3,6 +3,7 @@
 // changes end, and no member is removed if the corrupted nodes would then stop being a minority.
 
 import { assertNever } from '../../base/assert.js';
+import type { Configuration } from '../../raft/types.js';
 import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
 import { nodeConfigOf } from '../world/machine/config.js';
 import { isFinalRejection } from '../world/machine/joining.js';
@@ -122,7 +123,7 @@ export class MemberFaults {
   private mayRemove(removed: Machine): boolean {
     const { machines } = this.world;
     if (!machines.some((machine) => machine.lacksAcknowledged && machine !== removed)) return true;
-    const configurations = machines.flatMap(({ node }) => node?.raft?.configuration ?? []);
+    const configurations = knownConfigurations(machines);
     return configurations.every(({ voters }) => voters.length - this.undecided - 1 >= 3);
   }
 
@@ -165,10 +166,17 @@ export function hasTwoOthers(
   leaving: readonly string[],
 ): boolean {
   const stays = (voter: string): boolean => voter !== nodeId && !leaving.includes(voter);
-  const configurations = machines.flatMap(({ node }) => node?.raft?.configuration ?? []);
+  const configurations = knownConfigurations(machines);
   const haveTwoOthers = configurations.every(({ voters, outgoingVoters = voters }) =>
     [voters, outgoingVoters].every((all) => all.filter(stays).length >= 2),
   );
-  // With no node running, the configuration is unknown.
   return configurations.length > 0 && haveTwoOthers;
+}
+
+/** Stopped nodes count too, because all running nodes may have missed the latest membership change. */
+function knownConfigurations(machines: readonly Machine[]): Configuration[] {
+  return machines.flatMap(
+    ({ node, isGone, lastConfiguration }) =>
+      node?.raft?.configuration ?? (isGone ? undefined : lastConfiguration) ?? [],
+  );
 }

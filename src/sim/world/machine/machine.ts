@@ -6,6 +6,7 @@ import type { NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { Software } from '../../../kv/format-level.js';
 import type { StoreRecord } from '../../../kv/store.js';
+import type { Configuration } from '../../../raft/types.js';
 import type { NodeConfig } from '../../../server/config/node-config.js';
 import type { NodeEvent, NodeEventKind, ServerEnv } from '../../../server/events.js';
 import type { RestoredStore } from '../../../server/backup/restore.js';
@@ -105,6 +106,8 @@ export class Machine {
   incarnation = 0;
   process: VirtualProcess | undefined;
   node: ServerNode | undefined;
+  /** The Raft configuration that its node had when it last stopped. */
+  lastConfiguration: Configuration | undefined;
   private readonly context: MachineContext;
   private readonly plan: MachinePlan;
   private readonly config: NodeConfig;
@@ -591,6 +594,7 @@ export class Machine {
     this.disk.crash(crash);
     this.stores.crash();
     this.process = undefined;
+    this.lastConfiguration = this.node?.raft?.configuration ?? this.lastConfiguration;
     this.node = undefined;
   }
 
