@@ -3,14 +3,8 @@
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { fastExports } from './test/fast-exports.js';
-import {
-  isolatedFiles,
-  longestFiles,
-  measuringFiles,
-  mockingFiles,
-  randomizedFiles,
-  slowFiles,
-} from './test/tiers.js';
+import { isFullRun } from './test/iterations.js';
+import { longestFiles, tierPatterns } from './test/tiers.js';
 import { testTimeoutMs } from './test/waiting.js';
 
 // Tests connect only to their own servers. With this variable, each of the thousands of Node processes that they
@@ -46,7 +40,7 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
-const e2eFiles = ['test/e2e/**/*.test.ts', ...isolatedFiles, ...mockingFiles];
+const exclude = tierPatterns.release;
 
 export default defineConfig({
   plugins: [fastExports],
@@ -57,21 +51,21 @@ export default defineConfig({
     projects: [
       tier('quick', {
         include: ['test/**/*.test.ts'],
-        exclude: ['test/smoke/**', 'test/integration/**', ...slowFiles, ...e2eFiles],
-        env: { KVORUM_TEST_TIER: 'quick' },
-        // Loading and warming up the sources for each file would take longer than the tests.
-        isolate: false,
+        exclude: Object.values(tierPatterns).flat(),
+        // Loading and warming up the sources for each file would take longer than the short form of its tests.
+        // The full form also measures CPU time and memory, which the garbage of other files would distort.
+        isolate: isFullRun,
       }),
-      tier('smoke', { include: ['test/smoke/**/*.test.ts'] }),
+      tier('smoke', { include: tierPatterns.smoke }),
       tier('slow', {
-        include: [...slowFiles, ...randomizedFiles],
-        exclude: [...e2eFiles, ...measuringFiles],
+        include: tierPatterns.slow,
         isolate: false,
         // Simulations allocate many short-lived objects, and a larger young generation is collected less often.
         execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
       }),
-      tier('e2e', { include: [...e2eFiles, ...measuringFiles] }),
-      tier('integration', { include: ['test/integration/**/*.test.ts'] }),
+      tier('e2e', { include: tierPatterns.e2e, exclude }),
+      tier('integration', { include: tierPatterns.integration, exclude }),
+      tier('release', { include: tierPatterns.release }),
     ],
   },
 });

@@ -1,10 +1,9 @@
-// Iteration counts of randomized tests. The quick tier runs a fraction of them, and the slow tier runs every
-// test file that imports this module again with the full counts.
+// Iteration counts of randomized tests. They run a short form by default, and in full for a release.
 
-/** True under `npm test` and `npm run test:watch`. */
-export const isQuickTier = process.env['KVORUM_TEST_TIER'] === 'quick';
+/** True if `KVORUM_TEST_FULL` is 1, as under `npm run test:release` and `npm run mutants`. */
+export const isFullRun = process.env['KVORUM_TEST_FULL'] === '1';
 
-/** `full`, or in the quick tier `quick`, which defaults to a tenth. */
-export function iterations(full: number, quick = Math.ceil(full / 10)): number {
-  return isQuickTier ? quick : full;
+/** `full` in a full run, otherwise `short`, which defaults to a tenth. */
+export function iterations(full: number, short = Math.ceil(full / 10)): number {
+  return isFullRun ? full : short;
 }

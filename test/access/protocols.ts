@@ -50,7 +50,7 @@ const native: Protocol = ({ cluster, node }, token) => {
   }));
 };
 
-/** http.test.ts has every route. These are the ones that differ in how they reach the node. */
+/** http.slow.test.ts has every route. These are the ones that differ in how they reach the node. */
 const httpTable: readonly (readonly [string, ...Need[]])[] = [
   ['PUT /kv/t/key 1', 'write'],
   ['GET /kv/t/key', 'read'],

@@ -5,8 +5,8 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const security = 'transport/tls-policy.ts';
 const client = 'client/links/tls.ts';
-const ofNodes = (name: string): KillingTest => ({ file: 'test/transport/tls.test.ts', name });
-const ofClients = (name: string): KillingTest => ({ file: 'test/client/tls.test.ts', name });
+const ofNodes = (name: string): KillingTest => ({ file: 'test/transport/tls.e2e.test.ts', name });
+const ofClients = (name: string): KillingTest => ({ file: 'test/client/tls.e2e.test.ts', name });
 
 export const certificateMutants: readonly Mutant[] = [
   {

@@ -8,7 +8,7 @@ const attempt = 'client/transactions/attempt.ts';
 const shared = 'client/leases/shared-leases.ts';
 const outcomes = 'test/client/outcomes.test.ts';
 const atomicity = 'test/client/transact-atomicity.test.ts';
-const ttlKeys = 'test/client/ttl-keys.test.ts';
+const ttlKeys = 'test/client/ttl-keys.slow.test.ts';
 
 export const clientCallMutants: readonly Mutant[] = [
   {

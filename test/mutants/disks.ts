@@ -7,7 +7,7 @@ const recovery = 'storage/wal/recovery.ts';
 const segments = 'storage/wal/segments.ts';
 const sealed = 'storage/wal/sealed.ts';
 const reader = 'storage/wal/reader.ts';
-const spares = 'test/storage/wal-spares.test.ts';
+const spares = 'test/storage/wal-spares.slow.test.ts';
 
 export const diskMutants: readonly Mutant[] = [
   {
@@ -150,7 +150,7 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D3',
     name: 'recovery trusts what only the page cache holds',
     test: {
-      file: 'test/storage/wal-crash.test.ts',
+      file: 'test/storage/wal-crash.slow.test.ts',
       name: 'does not trust what a failed sync left in the page cache',
     },
     edits: [{ file: recovery, find: '    resyncBatch(last.segment, last.batch);\n', replace: '' }],
@@ -162,7 +162,7 @@ export const diskMutants: readonly Mutant[] = [
     // checksum chain, so they are mistaken for neither that batch nor a later one. Zeroing only stops them
     // from being reported again. D4b does not overwrite them.
     test: {
-      file: 'test/storage/wal-corruption.test.ts',
+      file: 'test/storage/wal-corruption.slow.test.ts',
       name: 'truncates and reports any garbage after the last batch',
     },
     edits: [{ file: recovery, find: '      zeroFill(segment.file, from, to);\n', replace: '' }],

@@ -154,7 +154,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E2h',
     name: 'candidates on slow disks retry within the ordinary range of election timeouts',
-    test: { file: 'test/sim/regressions.test.ts', name: 'the vote split in every term (seed 8302059)' },
+    test: { file: 'test/sim/regressions.slow.test.ts', name: 'the vote split in every term (seed 8302059)' },
     edits: [{ file: roles, find: '  return missingMs > 0 ?', replace: '  return missingMs > 1e9 ?' }],
   },
   {

@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.js';
 
 const logs = 'test/kit/log.test.ts';
-const follow = 'test/kit/follow.test.ts';
+const follow = 'test/kit/follow.slow.test.ts';
 const on = 'test/kit/on.test.ts';
 const migrations = 'test/kit/migrate.test.ts';
 const services = 'test/kit/service.test.ts';

@@ -16,7 +16,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'Q4',
     name: 'a lease is extended from the time of the reply',
     test: {
-      file: 'test/client/leases.test.ts',
+      file: 'test/client/leases.slow.test.ts',
       name: 'counts its TTL from when the renewal was sent, however late the response is',
     },
     edits: [
@@ -77,7 +77,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'M35',
     name: 'a lock is released by key, regardless of its holder',
     test: {
-      file: 'test/client/locks.test.ts',
+      file: 'test/client/locks.slow.test.ts',
       name: 'survives the late release of an earlier attempt with the same lease',
     },
     edits: [{ file: line, find: 'compare: [{ key, createRevision: token }]', replace: 'compare: []' }],
@@ -86,7 +86,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'Q1',
     name: 'the loss of a lease is noticed only when its renewal is due',
     test: {
-      file: 'test/client/leases.test.ts',
+      file: 'test/client/leases.slow.test.ts',
       name: 'has expired for a paused client as soon as it resumes',
     },
     edits: [

@@ -4,8 +4,8 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const waiter = 'client/recipes/waiter.ts';
 const leases = 'client/leases/leases.ts';
-const inWaiters = (name: string): KillingTest => ({ file: 'test/client/lock-waiters.test.ts', name });
-const inEndings = (name: string): KillingTest => ({ file: 'test/client/lock-loss.test.ts', name });
+const inWaiters = (name: string): KillingTest => ({ file: 'test/client/lock-waiters.slow.test.ts', name });
+const inEndings = (name: string): KillingTest => ({ file: 'test/client/lock-loss.slow.test.ts', name });
 const keepsWaiting = inWaiters('keeps waiting for the holders when all between them give up');
 const noSuccessor = inEndings('has no successor until it returns');
 
@@ -92,7 +92,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK11',
     name: 'a worker claims an item that is claimed',
     test: {
-      file: 'test/client/queue-workers.test.ts',
+      file: 'test/client/queue-workers.slow.test.ts',
       name: 'with waitMs 0 gets a free job, also beside others, and TIMEOUT otherwise',
     },
     edits: [

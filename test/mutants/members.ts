@@ -230,7 +230,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB11',
     name: 'a member that moved unnoticed is heard from but never gets a response',
     test: {
-      file: 'test/sim/members.test.ts',
+      file: 'test/sim/members.slow.test.ts',
       name: 'a lagging node finds a leader that has moved twice meanwhile',
     },
     edits: [
@@ -245,7 +245,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB13',
     name: 'messages to a moved member still go to its old address',
     test: {
-      file: 'test/sim/members.test.ts',
+      file: 'test/sim/members.slow.test.ts',
       name: 'a lagging node finds a leader that has moved twice meanwhile',
     },
     edits: [{ file: 'server/peers/dialing.ts', find: 'this.peers.leave(nodeId);', replace: '' }],

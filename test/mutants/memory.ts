@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 const knownKeys = 'kv/key-cache.ts';
 const layer = 'kv/memtable.ts';
 const layers = 'kv/memtables.ts';
-const heavyReads = 'test/server/heavy-reads.test.ts';
+const heavyReads = 'test/server/heavy-reads.slow.test.ts';
 
 export const memoryMutants: readonly Mutant[] = [
   {

@@ -4,10 +4,10 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const raise = (name: string): KillingTest => ({ file: 'test/kv/raise-revision.test.ts', name });
 const model = raise('a raise changes only the revision, also after restarts, snapshots and restores');
-const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.test.ts', name });
+const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.slow.test.ts', name });
 const tookOver = mirror('a target that took over from a lost source is never overwritten');
 const guards = (name: string): KillingTest => ({ file: 'test/server/offline-guards.test.ts', name });
-const legacy = (name: string): KillingTest => ({ file: 'test/compat/legacy-reader.test.ts', name });
+const legacy = (name: string): KillingTest => ({ file: 'test/compat/legacy-reader.e2e.test.ts', name });
 
 const operation = 'kv/operations/cluster/raise-revision.ts';
 

@@ -6,12 +6,12 @@ const writer = 'kv/backup/writer.ts';
 const saved = (name: string): KillingTest => ({ file: 'test/kv/backup.test.ts', name });
 /** A test that restores a backup. */
 const story: KillingTest = {
-  file: 'test/sim/restored.test.ts',
+  file: 'test/sim/restored.slow.test.ts',
   name: 'has each saved write once, and notifies every client: seed 4',
 };
 
 const again: KillingTest = {
-  file: 'test/sim/restored.test.ts',
+  file: 'test/sim/restored.slow.test.ts',
   name: 'can be restored repeatedly, and needs a complete backup',
 };
 
@@ -94,7 +94,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR7',
     name: 'an offline backup saves only the entries known to be committed',
     test: {
-      file: 'test/sim/restored.test.ts',
+      file: 'test/sim/restored.slow.test.ts',
       name: 'recovers from its directories a write that no disk recorded as committed',
     },
     edits: [
@@ -140,7 +140,10 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR10',
     name: 'a client keeps its session across a restore',
-    test: { file: 'test/sim/restored.test.ts', name: 'accepts no write in a session of the lost cluster' },
+    test: {
+      file: 'test/sim/restored.slow.test.ts',
+      name: 'accepts no write in a session of the lost cluster',
+    },
     edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.forget();', replace: '' }],
   },
   {
@@ -162,7 +165,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR12',
     name: 'a mirror skips the revision after its recorded position',
     test: {
-      file: 'test/cli/mirror.test.ts',
+      file: 'test/cli/mirror.slow.test.ts',
       name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
     },
     edits: [

@@ -79,7 +79,7 @@ export const slotMutants: readonly Mutant[] = [
     id: 'SL8',
     name: 'a leader accepts a command by slot before it has applied the upgrade',
     test: {
-      file: 'test/sim/session-hijack.test.ts',
+      file: 'test/sim/session-hijack.slow.test.ts',
       name: 'makes the client retry a write by slot until it has applied the upgrade',
     },
     edits: [

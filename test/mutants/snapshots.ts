@@ -87,7 +87,10 @@ export const snapshotMutants: readonly Mutant[] = [
     // No seed detects this. The message that carries a snapshot's last entry also marks it as committed,
     // since it was committed before the transfer began, so the commit index check suffices. N2 removes that
     // check.
-    test: { file: 'test/server/storage.test.ts', name: 'is rejected if the log already has its last entry' },
+    test: {
+      file: 'test/server/storage.slow.test.ts',
+      name: 'is rejected if the log already has its last entry',
+    },
     edits: [
       {
         file: install,
@@ -100,7 +103,7 @@ export const snapshotMutants: readonly Mutant[] = [
     id: 'N2',
     name: 'a snapshot is installed behind the local commit index, while entries are still accepted',
     test: {
-      file: 'test/server/storage.test.ts',
+      file: 'test/server/storage.slow.test.ts',
       name: 'is rejected if its index is already committed, even where the log is compacted',
     },
     edits: [

@@ -36,6 +36,7 @@ export default defineConfig({
     ...common,
     root: fileURLToPath(new URL('../..', import.meta.url)),
     include: ['test/**/*.test.ts'],
+    env: { KVORUM_TEST_FULL: '1' },
     experimental: { fsModuleCache: true },
   },
 });

@@ -34,7 +34,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'M32',
     name: 'a progress notification is sent before its events',
-    test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       {
         file: hub,
@@ -46,7 +46,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W1',
     name: 'the position of all watchers advances only after delivery',
-    test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       { file: hub, find: 'this.liveThrough = found?.through ?? stateMachine.revision;', replace: '' },
       {
@@ -123,7 +123,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W9',
     name: 'a watch from a future revision receives earlier revisions',
-    test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       { file: fromHistory, find: 'if (revision > liveThrough) {', replace: 'if (revision < 0) {' },
       {
@@ -153,7 +153,7 @@ export const watchMutants: readonly Mutant[] = [
     id: 'W12',
     name: "a watch starts after the node's local revision, not the cluster's latest",
     test: {
-      file: 'test/server/watch-hub.test.ts',
+      file: 'test/server/watch-hub.slow.test.ts',
       name: 'a watch from now starts at the read barrier, not at the revision its node had when it was opened',
     },
     edits: [
@@ -167,7 +167,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W13',
     name: 'an interrupted resync is resumed as history',
-    test: { file: 'test/client/watch.test.ts', name: 'goes on with a resync when history is compacted' },
+    test: { file: 'test/client/watch.e2e.test.ts', name: 'goes on with a resync when history is compacted' },
     edits: [
       {
         file: subscription,

@@ -1,6 +1,6 @@
 // Replays published membership bugs of other systems. After every step the cluster checks that a term has one
 // leader and that nothing committed is lost. Cases that need full nodes are in
-// test/sim/membership-bugs.test.ts.
+// test/sim/membership-bugs.slow.test.ts.
 
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../src/raft/types.js';

@@ -2,7 +2,7 @@
 // becomes a scenario. A failure names its seed: run it alone with KVORUM_SEED.
 
 import { describe, expect, it } from 'vitest';
-import { isQuickTier, iterations } from '../iterations.js';
+import { isFullRun, iterations } from '../iterations.js';
 import { emptyCoverage, randomRun } from './random-cluster.js';
 
 const firstSeed = Number(process.env['KVORUM_SEED'] ?? 1);
@@ -17,7 +17,7 @@ describe('random clusters', () => {
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) randomRun(seed, stepsPerSeed, coverage);
   });
 
-  it.runIf(seeds > 1 && !isQuickTier)('reach every coverage point', () => {
+  it.runIf(seeds > 1 && isFullRun)('reach every coverage point', () => {
     for (const [situation, times] of Object.entries(coverage)) {
       expect(times, `${situation} in ${seeds} runs`).toBeGreaterThan(seeds / 50);
     }

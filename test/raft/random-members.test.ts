@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { Configuration, NodeId } from '../../src/raft/types.js';
-import { isQuickTier, iterations } from '../iterations.js';
+import { isFullRun, iterations } from '../iterations.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const firstSeed = Number(process.env['KVORUM_SEED'] ?? 1);
@@ -147,7 +147,7 @@ it('random membership changes under faults preserve safety', () => {
   }
 });
 
-it.runIf(seeds > 1 && !isQuickTier)('the random runs reach every coverage point', () => {
+it.runIf(seeds > 1 && isFullRun)('the random runs reach every coverage point', () => {
   for (const [situation, times] of Object.entries(coverage)) {
     expect(times, `${situation} in ${seeds} runs`).toBeGreaterThan(seeds / 10);
   }

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { frequent, missedCoverage } from '../../src/sim/run/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
-import { isQuickTier, iterations } from '../iterations.js';
+import { isFullRun, iterations } from '../iterations.js';
 import { rangesOf, runSeeds, type SeedsResult } from './seeds.js';
 
 const seeds = iterations(60, 4);
@@ -19,7 +19,7 @@ describe('simulated clusters', () => {
     expect(result.failures).toEqual([]);
   });
 
-  it.skipIf(isQuickTier)('reach the frequent coverage points', () => {
+  it.runIf(isFullRun)('reach the frequent coverage points', () => {
     expect(results).toHaveLength(rangesOf(1, seeds).length);
     const sum = (field: 'coverage' | 'seedsWith', mark: string): number =>
       results.reduce((total, result) => total + (result[field][mark] ?? 0), 0);
