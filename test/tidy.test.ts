@@ -297,7 +297,7 @@ function violationsIn(sources: readonly Source[]): string[] {
 
 /** All files and directories that hold documentation or sources, relative to the root. */
 function repositoryPaths(): string[] {
-  const below = ['bin', 'scripts', 'src', 'test'].flatMap((directory) =>
+  const below = ['bench', 'bin', 'scripts', 'src', 'test'].flatMap((directory) =>
     readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' }).map(
       (path) => `${directory}/${path}`,
     ),

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
 test('every workload is measured and compared with the baseline', async () => {
-  const parts = ['--import', './test/loader.js', 'test/bench/run.ts', 'compare', '--no-build'];
+  const parts = ['--import', './test/loader.js', 'bench/run.ts', 'compare', '--no-build'];
   const small = ['--rounds', '1', '--total', '500', '--clients', '64,1000'];
   const { stdout } = await promisify(execFile)(process.execPath, [...parts, ...small]);
   const [, ...rows] = stdout.trimEnd().split('\n');

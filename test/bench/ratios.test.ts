@@ -1,7 +1,7 @@
 // Tests the per-pair ratios of `npm run bench:run -- peers`, and their chart.
 
 import { expect, test } from 'vitest';
-import { drawRatios } from './plot.js';
+import { drawRatios } from '../../bench/plot.js';
 import {
   compareWithBaseline,
   divideEstimates,
@@ -9,8 +9,8 @@ import {
   estimateRatioOfSums,
   rowOf,
   type Pair,
-} from './ratios.js';
-import type { Stats } from './systems.js';
+} from '../../bench/ratios.js';
+import type { Stats } from '../../bench/systems.js';
 
 function stats(operationsPerSecond: number): Stats {
   const latencies = { p50Ms: 1, p99Ms: 2, p999Ms: 3 };

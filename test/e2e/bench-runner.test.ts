@@ -5,10 +5,10 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
 const root = new URL('../../', import.meta.url);
-const directory = new URL('test/bench/', root);
+const directory = new URL('bench/', root);
 
 function run(...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  const command = ['--import', './test/loader.js', 'test/bench/run.ts', ...args];
+  const command = ['--import', './test/loader.js', 'bench/run.ts', ...args];
   return spawnSync(process.execPath, command, { cwd: root, encoding: 'utf8' });
 }
 

@@ -34,7 +34,7 @@ export function locationOf(source: Source, node: ts.Node): string {
 }
 
 export function repositorySources(): Source[] {
-  return ['src', 'test'].flatMap((directory) =>
+  return ['src', 'test', 'bench'].flatMap((directory) =>
     readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' })
       .filter((path) => /\.(tsx?|js)$/.test(path))
       .map((path) => parse(`${directory}/${path}`, readFileSync(posix.join(root, directory, path), 'utf8'))),

@@ -1,0 +1,120 @@
+// npm run bench:run -- compare: measures the cost of a change. Alternates load between a cluster of an
+// earlier commit and one of this tree, and compares their CPU time per request and median latency. It also
+// compares the earlier commit with itself: differences within that range are noise.
+//
+//   npm run bench:run -- compare [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
+//
+// Without a commit, only this tree is measured, and the ratios between its workloads are compared with
+// baseline.json. `--keep` updates that file. Absolute rates and times are never saved, because they depend on
+// the machine.
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import type { Workload } from '../src/cli/bench/load.js';
+import { integerListParser, integerParser } from '../src/cli/terminal/options.js';
+import { alignColumns } from '../src/cli/terminal/output.js';
+import { cleanUpAll } from '../test/e2e/processes.js';
+import { checkOut, startBuild } from './builds.js';
+import { compareWithBaseline, median, type BaselineComparison } from './ratios.js';
+import type { Stats } from './systems.js';
+
+type Measure = (workload: Workload) => Promise<Stats>;
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '5' },
+    total: { type: 'string', default: '100000' },
+    clients: { type: 'string', default: '64,1000' },
+    keep: { type: 'boolean', default: false },
+  },
+});
+const rounds = integerParser(1, 100)(values.rounds);
+/** The number of requests per run, and of keys. */
+const total = integerParser(1)(values.total);
+/** A run with few clients stops at this limit before reaching `total`. */
+const runSecondsMax = 5;
+const baselinePath = new URL('baseline.json', import.meta.url);
+
+const shape = { valueBytes: 256, distribution: 'sequential' } as const;
+const workloads = (['put', 'get'] as const).flatMap((operation) =>
+  integerListParser(
+    1,
+    100_000,
+  )(values.clients).map((clients): Workload => ({ ...shape, operation, clients })),
+);
+
+const nameOf = ({ operation, clients }: Workload): string =>
+  `${operation}, ${clients} ${clients === 1 ? 'client' : 'clients'}`;
+
+/** Starts a cluster, writes all keys and runs each workload once, because JIT warm-up is slow. */
+async function prepared(build: string): Promise<Measure> {
+  const { open } = await startBuild(build);
+  await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
+  const measure: Measure = (workload) =>
+    open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
+  for (const workload of workloads) await measure(workload);
+  return measure;
+}
+
+/** Alternates earlier, current, earlier, …, earlier, so that background load affects both builds equally. */
+async function compare(commit: string): Promise<string[]> {
+  console.error(`building ${commit}`);
+  const [measureEarlier, measureNow] = [await prepared(checkOut(commit)), await prepared('.')];
+  const rows: string[][] = [];
+  for (const workload of workloads) {
+    console.error(nameOf(workload));
+    const before = [await measureEarlier(workload)];
+    const now: Stats[] = [];
+    for (let round = 1; round <= rounds; round++) {
+      now.push(await measureNow(workload));
+      before.push(await measureEarlier(workload));
+    }
+    const beside = (field: keyof Stats): BaselineComparison => {
+      const of = (stats: Stats): number => stats[field];
+      return compareWithBaseline(before.map(of), now.map(of));
+    };
+    const p50 = median(beside('p50Ms').ratios).toFixed(2);
+    rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50]);
+  }
+  const head = ['processor time per request', 'this tree', 'from', 'to', `${commit} with itself, from`, 'to'];
+  return alignColumns([[...head, 'p50'], ...rows], [1, 2, 3, 4, 5, 6]);
+}
+
+function cells({ ratios, own }: BaselineComparison): string[] {
+  const numbers = [
+    median(ratios),
+    Math.min(...ratios),
+    Math.max(...ratios),
+    Math.min(...own),
+    Math.max(...own),
+  ];
+  return numbers.map((number) => number.toFixed(2));
+}
+
+/** Reports each workload as a ratio to the first. */
+async function compareWorkloads(): Promise<string[]> {
+  const measure = await prepared('.');
+  const runs: number[][] = [];
+  for (let round = 1; round <= rounds; round++) {
+    const costs: number[] = [];
+    for (const workload of workloads) costs.push((await measure(workload)).processorMicroseconds);
+    runs.push(costs);
+  }
+  const baseline = JSON.parse(readFileSync(baselinePath, 'utf8')) as Record<string, number>;
+  const found = workloads.map((workload, at) => {
+    const ratios = runs.map((costs) => (costs[at] ?? NaN) / (costs[0] ?? NaN));
+    return [nameOf(workload), Number(median(ratios).toFixed(2))] as const;
+  });
+  if (values.keep) writeFileSync(baselinePath, `${JSON.stringify(Object.fromEntries(found), null, 2)}\n`);
+  const rows = found.map(([name, ratio]) => [name, ratio.toFixed(2), baseline[name]?.toFixed(2) ?? 'new']);
+  const head = [`processor time per request / ${found[0]?.[0]}`, 'this tree', 'baseline'];
+  return alignColumns([head, ...rows], [1, 2]);
+}
+
+const [commit] = positionals;
+try {
+  console.log((await (commit === undefined ? compareWorkloads() : compare(commit))).join('\n'));
+} finally {
+  await cleanUpAll();
+}

@@ -1,0 +1,71 @@
+// The benchmark runner: `npm run bench:run -- <name> [options]` builds the package and runs one benchmark or
+// soak test. A benchmark's help text is the comment at the top of its file.
+
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+
+/** Each name is a file in this directory. */
+const benchmarks = new Map([
+  ['access', 'the cost of access control, and of many logins at once'],
+  ['budget', 'CPU time of a put and a get, by process and thread'],
+  ['cli-start', 'kvorum get from start to exit, compared with an empty Node process'],
+  ['cold', 'a new cluster, and 20 puts a second, compared with etcd'],
+  ['compare', 'CPU time and latency compared with an earlier commit'],
+  ['console', 'the size of the web console, and its key tree with a million keys and under writes'],
+  ['contention', 'lock hand-overs and queue jobs with many callers'],
+  ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
+  ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
+  ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
+  ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
+  ['leases', 'the cost of leases, locks and typed collections'],
+  ['mirror', 'the lag of a mirror cluster'],
+  ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
+  ['peers', 'throughput compared with etcd, NATS or Redis'],
+  ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
+  ['scale', 'ten million keys compared with one million: rates, memory and restart time'],
+  ['slow-log', 'the cost of the slow-request log'],
+  ['soak-store', 'soak test that looks for stale reads from LevelDB'],
+  ['sustained', 'the slowest put, memory and disk use over 30 minutes of writes'],
+  ['tls', 'the cost of TLS'],
+  ['turns', 'how long the largest transaction blocks the event loop'],
+  ['watches', 'the cost and latency of watches'],
+]);
+
+const usage = `Usage: npm run bench:run -- <name> [options]
+
+${[...benchmarks].map(([name, summary]) => `  ${name.padEnd(17)}${summary}`).join('\n')}
+
+  <name> --help      describe a benchmark and its options
+  <name> --no-build  use dist as it is instead of building first`;
+
+const isHelp = (argument: string): boolean => argument === '--help' || argument === '-h';
+
+async function main([name, ...options]: string[]): Promise<void> {
+  if (name === undefined || name === 'list' || isHelp(name)) {
+    console.log(usage);
+    return;
+  }
+  if (!benchmarks.has(name)) {
+    console.error(`unknown benchmark ${JSON.stringify(name)}\n\n${usage}`);
+    process.exitCode = 2;
+    return;
+  }
+  const file = new URL(`${name}.ts`, import.meta.url);
+  if (options.some(isHelp)) {
+    const [header = ''] = readFileSync(file, 'utf8').split('\n\n');
+    console.log(header.replace(/^\/\/ ?/gm, ''));
+    return;
+  }
+  if (!options.includes('--no-build')) {
+    const cwd = new URL('..', import.meta.url);
+    if (spawnSync('npm run build', { cwd, shell: true, stdio: 'inherit' }).status !== 0) {
+      process.exitCode = 1;
+      return;
+    }
+  }
+  // The benchmark runs in this process, so that it receives signals and sets the exit code itself.
+  process.argv.splice(2, Infinity, ...options.filter((option) => option !== '--no-build'));
+  await import(file.href);
+}
+
+await main(process.argv.slice(2));
