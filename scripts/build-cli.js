@@ -3,7 +3,7 @@
 // file. The libraries are not affected: applications import the modules in dist.
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
+import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
 
 const root = join(import.meta.dirname, '..');
@@ -11,8 +11,9 @@ const dist = join(root, 'dist');
 const target = join(dist, 'bundle');
 const main = join(dist, 'cli/main.js');
 
-/** Native addons are found relative to their packages, and the protobuf package has no licence file to copy. */
-const isExternal = (name) => /^(node:|level$|msgpackr-extract$|@bufbuild\/)/.test(name);
+const isPackage = (name) => !name.startsWith('.') && !isAbsolute(name);
+/** A native addon is found relative to its package, so it cannot be inlined. */
+const isBuiltinOrAddon = (name) => /^(node:|level$|msgpackr-extract$)/.test(name);
 
 /** `import.meta.url` stays the URL of the module in dist, so that workers, pages and package.json are found. */
 const originalUrls = {
@@ -96,9 +97,9 @@ function licensesOf(chunks) {
 rmSync(target, { recursive: true, force: true });
 // Scripts run the key commands in loops, so these get a bundle without the server and the other commands.
 const [keys, all] = await Promise.all([
-  bundle([onlyGroup('./commands/keys.js')], isExternal),
-  // Nodes expose ws to unauthenticated connections, so an update of the installed ws must reach them.
-  bundle([], (name) => name === 'ws' || isExternal(name)),
+  bundle([onlyGroup('./commands/keys.js')], isBuiltinOrAddon),
+  // Nodes run from this bundle. It inlines no package, so that a security update in node_modules reaches them.
+  bundle([], isPackage),
 ]);
 mkdirSync(target);
 writeFileSync(join(target, 'licenses.txt'), licensesOf([keys, all]).join('\n'));

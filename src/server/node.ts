@@ -78,14 +78,6 @@ export interface NodeGauges {
   readonly queuedBytes: Readonly<Record<'proposals' | 'answers' | 'peers', number>>;
 }
 
-/** A sample of a node's load. */
-export interface NodeLoad {
-  readonly revision: number;
-  readonly appliedIndex: number;
-  /** Reads and writes that await their response. */
-  readonly pendingRequests: number;
-}
-
 /** The memory budget, and the limit and usage of each part. */
 export interface MemoryStats {
   readonly budgetBytes: number;
@@ -239,13 +231,6 @@ export class ServerNode {
       watches: this.services?.watches.stats ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
     };
-  }
-
-  /** Takes constant time, unlike `gauges`. */
-  get load(): NodeLoad {
-    const { revision, appliedIndex } = this.stateMachine ?? { revision: 0, appliedIndex: 0 };
-    const { writes, reads } = this.services?.pendingRequests ?? { writes: 0, reads: 0 };
-    return { revision, appliedIndex, pendingRequests: writes + reads };
   }
 
   /** Opens online backups without an access check, for the node's own schedule. `undefined` without a replica. */

@@ -41,7 +41,7 @@ import { createRoutes } from './observability/http.js';
 import type { LogLevel } from './observability/logger.js';
 import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
-import { ServerNode, type NodeLoad } from './node.js';
+import { ServerNode } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { nodeScrubber } from './scrub/node-scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
@@ -121,8 +121,6 @@ export interface RunningServer {
   status(): NodeStatus;
   /** Snapshot bytes received, for the progress display of `kvorum start`. @internal */
   snapshotBytes(): number;
-  /** Samples the load. `kvorum start` uses it to tune V8. @internal */
-  readonly load: () => NodeLoad;
   /**
    * Reloads the certificates, and adopts the member addresses of the configuration that `read` returns. Other
    * changed settings are logged and take effect at the next start. An invalid configuration is logged and
@@ -302,11 +300,10 @@ async function startInDirectory(
   };
 }
 
-function statsOf(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes' | 'load'> {
+function statsOf(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes'> {
   return {
     status: () => node.status(),
     snapshotBytes: () => node.snapshotStats.bytesReceived,
-    load: () => node.load,
   };
 }
 

@@ -170,17 +170,24 @@ describe('an installed package', () => {
     expect([...names].sort()).toEqual(Object.keys(manifest.dependencies).sort());
   });
 
-  test('has the licence of each package in its bundles, and requires no undeclared one', () => {
+  describe('has a bundle', () => {
     const read = (name: string): string => readFileSync(join(installed, 'dist/bundle', name), 'utf8');
-    const namesIn = (text: string, pattern: RegExp): string[] =>
-      [...new Set([...text.matchAll(pattern)].map(([, name = '']) => nameOf(name)))].sort();
-    const code = read('keys.cjs') + read('all.cjs');
-    const inlined = namesIn(code, /^\s*\/\/ .*node_modules\/(.+)$/gm);
-    expect(inlined).toEqual(expect.arrayContaining(['commander', 'ws']));
-    expect(namesIn(read('licenses.txt'), /^## (\S+) \d\S* \(/gm)).toEqual(expect.arrayContaining(inlined));
-    const required = namesIn(code, /\b(?:require|import)\("(.+?)"\)/g).filter((name) => !isBuiltin(name));
-    // msgpackr works without its optional addon.
-    expect(required).toEqual(['@bufbuild/protobuf', 'level', 'msgpackr-extract', 'ws']);
+    const namesIn = (file: string, pattern: RegExp): string[] =>
+      [...new Set([...read(file).matchAll(pattern)].map(([, name = '']) => nameOf(name)))].sort();
+    const inlined = (file: string): string[] => namesIn(file, /^\s*\/\/ .*node_modules\/(.+)$/gm);
+    const required = (file: string): string[] =>
+      namesIn(file, /\b(?:require|import)\("(.+?)"\)/g).filter((name) => !isBuiltin(name));
+
+    test('for the key commands, with the licence of each package in it', () => {
+      expect(inlined('keys.cjs')).toEqual(expect.arrayContaining(['commander', 'ws']));
+      expect(namesIn('licenses.txt', /^## (\S+) \d\S* \(/gm)).toEqual(inlined('keys.cjs'));
+      expect(required('keys.cjs')).toEqual([]);
+    });
+
+    test('for nodes, which loads every dependency from node_modules', () => {
+      expect(inlined('all.cjs')).toEqual([]);
+      expect(required('all.cjs')).toEqual(Object.keys(manifest.dependencies).sort());
+    });
   });
 
   test('loads no server-only dependency for a client', () => {

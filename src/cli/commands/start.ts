@@ -8,7 +8,6 @@ import type { BackupFile } from '../../server/backup/file.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
-import { optimizeEarly } from '../../server/resources/early-optimization.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
 import { visible } from '../terminal/escapes.js';
@@ -219,7 +218,6 @@ async function runStart(flags: StartFlags): Promise<void> {
   } finally {
     await backup?.close();
   }
-  optimizeEarly(server.load);
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
