@@ -33,6 +33,7 @@ interface DirectoryRule {
 
 const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
+const clientEntries = ['src/client/index.ts', 'src/client/internal.ts'];
 const accessFormat = ['model', 'validation', 'encoding'].map((name) => `src/kv/access/${name}.ts`);
 
 /** The import table of the architecture page (ARCHITECTURE.md). */
@@ -80,9 +81,10 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
       'msgpackr',
     ],
   },
-  kit: { code: ['base', 'client'], modules: ['node:crypto'] },
+  kit: { code: ['base'], files: clientEntries, modules: ['node:crypto'] },
   gateway: {
-    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'client', 'kit'],
+    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'kit'],
+    files: clientEntries,
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
   console: { code: [], files: ['src/base/assert.ts'], modules: ['preact', '@preact/signals', 'uplot'] },
@@ -102,7 +104,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
 };
 
 const entryPoints = [
-  'src/client/index.ts',
+  ...clientEntries,
   'src/kit/index.ts',
   'src/server/index.ts',
   'src/sim/index.ts',
@@ -350,6 +352,7 @@ describe('the rules detect violations', () => {
     ['src/raft/a.ts', "import { readFileSync } from 'node:fs';", 'may not import node:fs'],
     ['src/wire/a.ts', "import { apply } from '../kv/apply.js';", 'only types of kv'],
     ['src/client/a.ts', "const server = import('../server/server.js');", 'nothing of server'],
+    ['src/kit/a.ts', "import { b } from '../client/arguments.js';", 'nothing of client'],
     ['src/elsewhere/a.ts', "import { a } from './b.js';", 'not in the import table'],
     ['src/sim/a.ts', "import { connect } from 'node:net';", 'may not import node:net'],
     ['src/server/a.ts', "export { b } from '../raft/b.js';", 'only entry points'],

@@ -4,8 +4,8 @@
 
 import type { Clock, Entropy, Timers } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
-import type { KvorumClient } from '../client/client.js';
-import type { EngineRequest, EngineResponses } from '../client/engine/requests.js';
+import type { KvorumClient } from '../client/index.js';
+import type { EngineRequest, EngineResponses } from '../client/internal.js';
 import type { UserPermissions } from '../kv/access/permissions.js';
 import type { Revision } from '../kv/commands.js';
 import type { Requester } from '../server/access/authorizer.js';

@@ -3,7 +3,7 @@
 
 import { toBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import { errorOf, retryActionFor } from '../client/engine/retry-policy.js';
+import { errorOf, retryActionFor } from '../client/internal.js';
 import { accessLimits } from '../kv/access/model.js';
 import { isAccessName } from '../kv/access/validation.js';
 import type { Requester } from '../server/access/authorizer.js';

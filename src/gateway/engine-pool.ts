@@ -5,8 +5,8 @@
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { KvorumClient } from '../client/client.js';
-import { defaultCallTimeoutMs } from '../client/engine/limits.js';
+import { KvorumClient } from '../client/index.js';
+import { defaultCallTimeoutMs } from '../client/internal.js';
 import { kvLimits } from '../kv/commands.js';
 import type { Principal } from './backend.js';
 import { keyOf, stoppedError, withoutAddress, type GatewayContext } from './context.js';

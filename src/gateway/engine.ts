@@ -3,11 +3,18 @@
 // retries and outcomes are therefore exactly those of a native client.
 
 import { KvorumError } from '../base/errors.js';
-import type { Connection } from '../client/engine/connection.js';
-import { ClientEngine } from '../client/engine/engine.js';
-import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../client/engine/env.js';
-import type { PendingRequest, SentRequest } from '../client/engine/pending-request.js';
-import { requestRule, type EngineDone, type EngineRequest } from '../client/engine/requests.js';
+import {
+  ClientEngine,
+  requestRule,
+  type ClientNetwork,
+  type ClientNetworkHandler,
+  type Connection,
+  type EngineDone,
+  type EngineRequest,
+  type LinkId,
+  type PendingRequest,
+  type SentRequest,
+} from '../client/internal.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { Principal } from './backend.js';

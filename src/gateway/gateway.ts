@@ -3,9 +3,8 @@
 // go directly to the node.
 
 import { KvorumError } from '../base/errors.js';
-import { submitAbortable } from '../client/abort-signals.js';
-import type { KvorumClient } from '../client/client.js';
-import type { EngineDone } from '../client/engine/requests.js';
+import type { KvorumClient } from '../client/index.js';
+import { submitAbortable, type EngineDone } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type {
   Backend,

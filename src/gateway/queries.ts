@@ -3,9 +3,16 @@
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../client/abort-signals.js';
-import { requestRule, type EngineRequest } from '../client/engine/requests.js';
-import { errorOf, retryActionFor } from '../client/engine/retry-policy.js';
+import {
+  errorOf,
+  isAborted,
+  listenTo,
+  reasonOf,
+  requestRule,
+  retryActionFor,
+  stopListening,
+  type EngineRequest,
+} from '../client/internal.js';
 import type { ResponseFrame } from '../server/api/caller.js';
 import type { RequestFrame } from '../server/api/dispatcher.js';
 import type { Consistency } from '../wire/clients/consistency.js';

@@ -3,8 +3,7 @@
 // one call, instead of stopping the node.
 
 import { KvorumError } from '../base/errors.js';
-import { defaultCallTimeoutMs } from '../client/engine/limits.js';
-import { transactionTooLarge } from '../client/engine/transaction-limits.js';
+import { defaultCallTimeoutMs, transactionTooLarge } from '../client/internal.js';
 import { clientCommand, type SessionHeader } from '../kv/commands.js';
 import { clientFrames, type ClientFrame } from '../wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../wire/commands/command-codec.js';

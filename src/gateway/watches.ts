@@ -2,8 +2,7 @@
 // of its own work, so the events are queued and passed to their readers afterwards, all in one deferred step.
 
 import { KvorumError } from '../base/errors.js';
-import { errorOf } from '../client/engine/retry-policy.js';
-import { rejectedStream, validateStreamRequest } from '../client/engine/streams.js';
+import { errorOf, rejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';

@@ -9,10 +9,10 @@ import type { ApiRequest } from '../../base/http.js';
 import {
   CredentialSource,
   readCredentials,
+  TlsDial,
   type GivenPem,
   type TlsCredentials,
-} from '../../client/links/tls-credentials.js';
-import { TlsDial } from '../../client/links/tls.js';
+} from '../../client/internal.js';
 import { splitAddress } from '../../server/config/address.js';
 import { headerDescriptions, headerOf } from '../http/headers.js';
 import type { Reply } from '../http/reply.js';

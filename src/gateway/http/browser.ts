@@ -4,7 +4,7 @@
 
 import { isIP } from 'node:net';
 import type { ApiRequest } from '../../base/http.js';
-import { formatKey } from '../../client/call-errors.js';
+import { formatKey } from '../../client/internal.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import { headerDescriptions, headerOf } from './headers.js';
 import { HttpError } from './problem.js';

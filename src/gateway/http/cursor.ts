@@ -2,7 +2,7 @@
 // nothing, since each page is selected and authorized by its own request, so it needs no signature.
 
 import type { ByteString } from '../../base/bytes.js';
-import { formatKey } from '../../client/call-errors.js';
+import { formatKey } from '../../client/internal.js';
 import { kvLimits, type Revision } from '../../kv/commands.js';
 import { invalid } from './problem.js';
 

@@ -2,7 +2,7 @@
 // not support, is an error: ignoring it would turn a conditional write into an unconditional one.
 
 import type { ApiRequest } from '../../base/http.js';
-import { formatKey } from '../../client/call-errors.js';
+import { formatKey } from '../../client/internal.js';
 import { kvLimits, type Condition, type Guard, type Revision } from '../../kv/commands.js';
 import { invalid } from './problem.js';
 import { textOf } from './reply.js';

@@ -3,7 +3,7 @@
 // body.
 
 import { KvorumError } from '../../base/errors.js';
-import type { KvorumClient } from '../../client/client.js';
+import type { KvorumClient } from '../../client/index.js';
 import { skipEvent } from '../../kit/log/cursors.js';
 import { listFollowers } from '../../kit/log/inspect.js';
 import { LogKeys } from '../../kit/log/layout.js';

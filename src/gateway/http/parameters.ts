@@ -4,9 +4,7 @@
 import { z } from 'zod';
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import * as check from '../../client/arguments.js';
-import { formatKey } from '../../client/call-errors.js';
-import { nextKey } from '../../client/key-order.js';
+import { formatKey, nextKey, rangeOf } from '../../client/internal.js';
 import { kvLimits, type KeySpan } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { invalid } from './problem.js';
@@ -75,7 +73,7 @@ export function spanOf(
   const [prefix, start, end] = [given.prefix, given.start, given.end].map((bound) =>
     bound === undefined ? undefined : fromByteString(bound),
   );
-  if (given.key === undefined) return check.rangeOf({ prefix, start, end });
+  if (given.key === undefined) return rangeOf({ prefix, start, end });
   if ((prefix ?? start ?? end) === undefined) return { start: given.key, end: nextKey(given.key) };
   throw invalid('key cannot be combined with prefix, start or end; give either a key or a range');
 }

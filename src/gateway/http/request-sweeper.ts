@@ -5,7 +5,7 @@
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { Report, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { nextKey } from '../../client/key-order.js';
+import { nextKey } from '../../client/internal.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend, Call } from '../backend.js';
 import { hourOf, recordsPrefix } from './idempotency.js';

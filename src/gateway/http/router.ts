@@ -1,6 +1,6 @@
 // Finds the route of a request to the HTTP API.
 
-import { formatKey } from '../../client/call-errors.js';
+import { formatKey } from '../../client/internal.js';
 import { unsupportedHeaders } from './headers.js';
 import { ParameterParser } from './parameters.js';
 import { HttpError } from './problem.js';

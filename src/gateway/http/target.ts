@@ -2,7 +2,7 @@
 // two different keys never share a URL (hashicorp/consul#13236).
 
 import type { ByteString } from '../../base/bytes.js';
-import { formatKey } from '../../client/call-errors.js';
+import { formatKey } from '../../client/internal.js';
 import { invalid } from './problem.js';
 
 const escapes = /%(?:[0-9a-f]{2})?/gi;

@@ -3,7 +3,7 @@
 // which fields go together.
 
 import { z } from 'zod';
-import type { Transaction } from '../../client/transactions/types.js';
+import type { Transaction } from '../../client/index.js';
 import { anyNotation, describeIssue, WrittenNumber } from './json-body.js';
 import { integer, leaseId, ttlMs } from './parameters.js';
 import type { Json } from './reply.js';

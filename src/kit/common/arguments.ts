@@ -1,7 +1,7 @@
 // Validates the arguments that all parts of the kit share: prefixes, names, ids, options and numbers.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, fieldsOf, invalid, isArray } from '../../client/arguments.js';
+import { describeArgument, fieldsOf, invalid, isArray } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
 const loneSurrogate = /\p{Surrogate}/u;

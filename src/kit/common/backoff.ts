@@ -1,7 +1,7 @@
 // Exponential backoff, and waits that end early instead of failing. This file has no Node imports.
 
-import { listenTo, stopListening } from '../../client/abort-signals.js';
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
+import { listenTo, stopListening } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
 type Clock = Kvorum['clock'];

@@ -2,8 +2,7 @@
 // was compacted or the cluster was restored, the wait simply ends too. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { RangeSelection } from '../../client/options.js';
+import type { Kvorum, RangeSelection } from '../../client/index.js';
 
 export const onlyKey = (key: string): RangeSelection => ({ start: key, end: `${key}\0` });
 

@@ -3,7 +3,7 @@
 // imports.
 
 import { errorCodes, KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
 import { backoffMs } from './backoff.js';
 
 /**

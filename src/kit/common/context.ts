@@ -1,6 +1,6 @@
 // Declares the context that `kvorum/kit` passes to every user handler of an event, task or migration.
 
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { TransactionScope } from '../../client/index.js';
 
 /** The second argument of a handler. */
 export interface HandlerContext {

@@ -1,15 +1,8 @@
 // A transaction scope (the `tx` that a handler receives) that forwards every call to another scope. The
 // target is looked up at each call, so it can change.
 
-import type { Entry } from '../../client/entry.js';
-import type { BytesLike } from '../../client/options.js';
-import { controlOf, scopeControl, type ScopeControl } from '../../client/transactions/control.js';
-import type {
-  CompareOptions,
-  LeasedStep,
-  RangeStep,
-  TransactionScope,
-} from '../../client/transactions/types.js';
+import type { CompareOptions, Entry, LeasedStep, RangeStep, TransactionScope } from '../../client/index.js';
+import { controlOf, scopeControl, type BytesLike, type ScopeControl } from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
   readonly #target: () => TransactionScope;

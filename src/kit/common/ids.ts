@@ -4,9 +4,8 @@
 
 import { createHash } from 'node:crypto';
 import { toHex } from '../../base/bytes.js';
-import type { Kvorum } from '../../client/api.js';
-import { invalid } from '../../client/arguments.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { Kvorum, TransactionScope } from '../../client/index.js';
+import { invalid } from '../../client/internal.js';
 
 const sources = new WeakMap<TransactionScope, { readonly parentId: string; count: number }>();
 

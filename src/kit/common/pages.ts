@@ -1,9 +1,7 @@
 // Reads ranges in pages that each have their own revision, so that a slow reader is not affected by compaction.
 // This file has no Node imports.
 
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
-import type { RangeOptions } from '../../client/options.js';
+import type { Entry, Kvorum, RangeOptions } from '../../client/index.js';
 
 const pageEntriesMax = 256;
 const pageBytesMax = 4 * 1_024 * 1_024;

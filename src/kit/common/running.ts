@@ -2,9 +2,7 @@
 // listeners.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid } from '../../client/arguments.js';
-import { platform } from '../../client/links/platform.js';
-import { listenersMax } from '../../client/listeners.js';
+import { describeArgument, invalid, listenersMax, platform } from '../../client/internal.js';
 import { checkFunction } from './arguments.js';
 import { errorRecordOf } from './errors.js';
 

@@ -2,12 +2,16 @@
 
 import { concatBytes, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { invalid } from '../../client/arguments.js';
-import { valueFormatOf } from '../../client/collections/arguments.js';
-import type { Codec, CodecName } from '../../client/collections/codecs.js';
-import type { SchemaInput, SchemaValue, StandardSchema } from '../../client/collections/schema.js';
-import type { CollectionOptions } from '../../client/options.js';
-import type { Entry } from '../../client/entry.js';
+import type {
+  Codec,
+  CodecName,
+  CollectionOptions,
+  Entry,
+  SchemaInput,
+  SchemaValue,
+  StandardSchema,
+} from '../../client/index.js';
+import { invalid, valueFormatOf } from '../../client/internal.js';
 import { checkOptions } from './arguments.js';
 import { kitLimits } from './limits.js';
 

@@ -1,6 +1,6 @@
 // Wakes a background loop. A notification that arrives while the loop is busy is kept for its next wait.
 
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
 import { kitLimits } from './limits.js';
 
 /** Supports one waiter. */

@@ -3,9 +3,8 @@
 // handler has failed.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import { controlOf, type DetachedCommit } from '../../client/transactions/control.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { Kvorum, TransactionScope } from '../../client/index.js';
+import { controlOf, type DetachedCommit } from '../../client/internal.js';
 import { isTransient, sendUntilKnown } from '../common/commit.js';
 import type { HandlerContext } from '../common/context.js';
 import { errorRecordOf } from '../common/errors.js';

@@ -2,9 +2,7 @@
 // event log. Every change is a compare-and-swap. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { CallOptions } from '../../client/options.js';
-import type { Transaction } from '../../client/transactions/types.js';
+import type { CallOptions, Kvorum, Transaction } from '../../client/index.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { parseCursor, type Cursor, type LogKeys } from './layout.js';
 

@@ -2,7 +2,7 @@
 // the follower's cursor and the log's floor, the last position that retention has deleted.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Entry } from '../../client/entry.js';
+import type { Entry } from '../../client/index.js';
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import type { CursorState } from './cursors.js';
 import {

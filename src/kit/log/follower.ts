@@ -3,8 +3,8 @@
 // prevents duplicate work. Correctness comes from comparing the cursor in every commit.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, signalOf, timeoutOf } from '../../client/arguments.js';
-import type { CallOptions } from '../../client/options.js';
+import type { CallOptions } from '../../client/index.js';
+import { describeArgument, invalid, signalOf, timeoutOf } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { onlyKey, waitForChange } from '../common/changes.js';

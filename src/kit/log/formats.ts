@@ -1,7 +1,7 @@
 // Validates, encodes and decodes events with the schema of their type.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, isArray } from '../../client/arguments.js';
+import { describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkFunction, checkName } from '../common/arguments.js';
 import { formatOf, type Format } from '../common/values.js';
 import type { EventRecord } from './layout.js';

@@ -1,10 +1,8 @@
 // The transaction scope (`tx`) that one event handler call receives. The handlers of a batch of events share
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
-import { invalid } from '../../client/arguments.js';
-import type { Entry } from '../../client/entry.js';
-import type { BytesLike } from '../../client/options.js';
-import type { RangeStep, TransactionScope } from '../../client/transactions/types.js';
+import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
+import { invalid, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedError = (): Error =>

@@ -1,8 +1,7 @@
 // Lists the events and the consumers (followers) of an event log without its schemas, for the command line
 // and other tools. This file has no Node imports.
 
-import type { Kvorum } from '../../client/api.js';
-import type { CallOptions } from '../../client/options.js';
+import type { CallOptions, Kvorum } from '../../client/index.js';
 import { pagesOf } from '../common/pages.js';
 import { stampOf } from '../common/stamps.js';
 import { listCursors } from './cursors.js';

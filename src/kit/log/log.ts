@@ -1,8 +1,8 @@
 // Implements `log()`, the entry point of durable event logs. It validates the arguments of each method and
 // delegates to the module that implements it.
 
-import type { Kvorum } from '../../client/api.js';
-import { timeoutOf } from '../../client/arguments.js';
+import type { Kvorum } from '../../client/index.js';
+import { timeoutOf } from '../../client/internal.js';
 import { checkFunction, checkKeepMs, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import type { HandlerContext } from '../common/context.js';

@@ -1,7 +1,7 @@
 // Validates the name, handlers and options of an event log consumer (follower), and bundles them as its
 // settings.
 
-import { describeArgument, invalid, ttlOf } from '../../client/arguments.js';
+import { describeArgument, invalid, ttlOf } from '../../client/internal.js';
 import { checkInteger, checkName } from '../common/arguments.js';
 import type { BatchWork } from './batch.js';
 import type { Cursor } from './layout.js';

@@ -3,8 +3,7 @@
 // is deleted only after every consumer has handled it.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
+import type { Entry, Kvorum } from '../../client/index.js';
 import { pause } from '../common/backoff.js';
 import { pagesOf } from '../common/pages.js';
 import { stampAfter, stampOf } from '../common/stamps.js';

@@ -2,7 +2,7 @@
 // first use.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';

@@ -1,8 +1,6 @@
 // The public types of logs.
 
-import type { Codec, CodecName } from '../../client/collections/codecs.js';
-import type { CallOptions } from '../../client/options.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { CallOptions, Codec, CodecName, TransactionScope } from '../../client/index.js';
 import type { HandlerContext } from '../common/context.js';
 import type { ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';

@@ -3,9 +3,8 @@
 
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, isArray } from '../../client/arguments.js';
-import { controlOf } from '../../client/transactions/control.js';
-import type { CompareOptions, TransactionScope } from '../../client/transactions/types.js';
+import type { CompareOptions, TransactionScope } from '../../client/index.js';
+import { controlOf, describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { newId } from '../common/ids.js';

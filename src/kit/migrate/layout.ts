@@ -1,7 +1,6 @@
 // The keys and records of migrations, and their status as tools read it. This file has no Node imports.
 
-import type { Kvorum } from '../../client/api.js';
-import type { CallOptions } from '../../client/options.js';
+import type { CallOptions, Kvorum } from '../../client/index.js';
 import type { ErrorRecord } from '../common/errors.js';
 import { parseRecord } from '../common/json-record.js';
 

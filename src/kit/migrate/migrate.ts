@@ -2,9 +2,8 @@
 // lock or a commit with an unknown outcome, it starts over by reading what is applied.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import { describeArgument, flagOf, invalid, isArray, signalOf } from '../../client/arguments.js';
-import type { Lock } from '../../client/recipes/types.js';
+import type { Kvorum, Lock } from '../../client/index.js';
+import { describeArgument, flagOf, invalid, isArray, signalOf } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import { errorRecordOf } from '../common/errors.js';

@@ -4,15 +4,15 @@
 
 import { fromByteString, toByteString, toHex } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import { invalid } from '../../client/arguments.js';
-import type { Entry } from '../../client/entry.js';
-import { restAfter } from '../../client/key-order.js';
-import type { RangeSelection, TransactOptions } from '../../client/options.js';
-import type { Lock } from '../../client/recipes/types.js';
-import { controlOf } from '../../client/transactions/control.js';
-import { rangeStepOf } from '../../client/transactions/operations.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type {
+  Entry,
+  Kvorum,
+  Lock,
+  RangeSelection,
+  TransactionScope,
+  TransactOptions,
+} from '../../client/index.js';
+import { controlOf, invalid, rangeStepOf, restAfter } from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';

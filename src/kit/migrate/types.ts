@@ -1,7 +1,6 @@
 // The public types of migrations.
 
-import type { Entry } from '../../client/entry.js';
-import type { RangeSelection } from '../../client/options.js';
+import type { Entry, RangeSelection } from '../../client/index.js';
 import type { HandlerContext } from '../common/context.js';
 
 /** The argument of a migration's `up`. Its `tx` commits together with the record that the migration is applied. */

@@ -3,9 +3,7 @@
 // state (a resync). An instance that is missing from a resync therefore stays listed for one more TTL, in
 // which it can register again.
 
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
-import type { Watch, WatchBatch, WatchStatus } from '../../client/watch/types.js';
+import type { Entry, Kvorum, Watch, WatchBatch, WatchStatus } from '../../client/index.js';
 import { kitLimits } from '../common/limits.js';
 import { parseInstance } from './layout.js';
 import type { Discovery, Instance } from './types.js';

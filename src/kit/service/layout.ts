@@ -1,9 +1,7 @@
 // The keys of services: the service's prefix and a random id, with the instance as JSON. This file has no Node
 // imports.
 
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
-import type { CallOptions } from '../../client/options.js';
+import type { CallOptions, Entry, Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
 import { pagesOf } from '../common/pages.js';
 import type { Instance } from './types.js';

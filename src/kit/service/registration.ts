@@ -1,9 +1,7 @@
 // Implements `service.register()`: keeps the key of one service instance under a lease, and deletes the key
 // while the instance's health check fails.
 
-import type { Kvorum } from '../../client/api.js';
-import type { Registration } from '../../client/leases/types.js';
-import type { CallOptions } from '../../client/options.js';
+import type { CallOptions, Kvorum, Registration } from '../../client/index.js';
 import { pause } from '../common/backoff.js';
 import type { RegisterOptions, ServiceRegistration } from './types.js';
 

@@ -1,8 +1,8 @@
 // The entry point for service registration and discovery. It validates arguments and delegates.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import { invalid, ttlOf } from '../../client/arguments.js';
+import type { Kvorum } from '../../client/index.js';
+import { invalid, ttlOf } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import { errorRecordOf } from '../common/errors.js';

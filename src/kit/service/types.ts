@@ -1,7 +1,6 @@
 // The public types of service registration and discovery.
 
-import type { CallOptions } from '../../client/options.js';
-import type { WatchStatus } from '../../client/watch/types.js';
+import type { CallOptions, WatchStatus } from '../../client/index.js';
 
 /** What a process announces about itself. */
 export interface InstanceDescription<Meta = unknown> {

@@ -2,9 +2,7 @@
 // This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
-import type { Step } from '../../client/transactions/types.js';
+import type { Entry, Kvorum, Step } from '../../client/index.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { Layout, parseTimedKey, taskStates } from './layout.js';
 import { locate, placeOf, statusOf, type Located, type Place, type TaskReader } from './locate.js';

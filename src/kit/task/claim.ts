@@ -4,8 +4,8 @@
 
 import { isSameBytes, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { DetachedCommit } from '../../client/transactions/control.js';
-import type { Step } from '../../client/transactions/types.js';
+import type { Step } from '../../client/index.js';
+import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import type { ErrorRecord } from '../common/errors.js';

@@ -3,7 +3,7 @@
 // only a preference: the claim's transaction decides which worker gets a task.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Step, StepResult, TransactionOutcome } from '../../client/transactions/types.js';
+import type { Step, StepResult, TransactionOutcome } from '../../client/index.js';
 import type { Claimed } from './claim.js';
 import { leaseLostError } from './errors.js';
 import { allLanes, Lanes, needsKey, type Queued } from './lanes.js';

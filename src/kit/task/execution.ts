@@ -2,8 +2,8 @@
 // failure, and confirms or undoes the steps of a saga.
 
 import { KvorumError } from '../../base/errors.js';
-import type { DetachedCommit } from '../../client/transactions/control.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { TransactionScope } from '../../client/index.js';
+import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs } from '../common/backoff.js';
 import { errorRecordOf, type ErrorRecord } from '../common/errors.js';
 import { schemaless } from '../common/values.js';

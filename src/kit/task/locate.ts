@@ -1,8 +1,7 @@
 // Finds a task from its id, and describes its state. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { Entry } from '../../client/entry.js';
+import type { Entry, Kvorum } from '../../client/index.js';
 import { endOf, firstStampOf, timedKey, type Layout } from './layout.js';
 import { parseRecord, parseTicket, type Stored, type TaskRecord, type Ticket } from './records.js';
 import type { TaskStatus } from './types.js';

@@ -2,8 +2,7 @@
 // writes the new key. The caller adds the compare and the deletion of the old key. This file has no Node
 // imports.
 
-import type { Kvorum } from '../../client/api.js';
-import type { CompareOptions, PutStampedStep, PutStep, Step } from '../../client/transactions/types.js';
+import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../client/index.js';
 import { endOf, stampDigits, timedKey, type Layout } from './layout.js';
 import {
   encodeStored,

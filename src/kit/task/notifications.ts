@@ -2,8 +2,7 @@
 // needs no replay.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { WatchEvent } from '../../client/watch/types.js';
+import type { Kvorum, WatchEvent } from '../../client/index.js';
 
 export interface Notifications {
   readonly prefixes: readonly string[];

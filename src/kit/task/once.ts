@@ -2,9 +2,7 @@
 // same record format as a finished task, but uses no queue.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Kvorum } from '../../client/api.js';
-import type { TransactOptions } from '../../client/options.js';
-import type { TransactionFunction, TransactionScope } from '../../client/transactions/types.js';
+import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
 import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import { sendUntilKnown } from '../common/commit.js';

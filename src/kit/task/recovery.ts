@@ -1,7 +1,7 @@
 // Requeues the tasks that dead workers had claimed. Any worker may do this at any time. Each transaction
 // compares the claim, and worker ids are never reused, so a dead owner cannot return.
 
-import type { Step } from '../../client/transactions/types.js';
+import type { Step } from '../../client/index.js';
 import { batchMax, toReady } from './moves.js';
 import { parseTicket, type Ticket } from './records.js';
 import type { Queue } from './settings.js';

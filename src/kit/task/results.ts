@@ -1,9 +1,8 @@
 // Waits for tasks to end. All waiters of one queue share a watch, which exists only while there are waiters.
 
 import { KvorumError } from '../../base/errors.js';
-import { signalOf, timeoutOf } from '../../client/arguments.js';
-import type { CallOptions } from '../../client/options.js';
-import { WaitScope } from '../../client/wait-scope.js';
+import type { CallOptions } from '../../client/index.js';
+import { signalOf, timeoutOf, WaitScope } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { isTransient } from '../common/commit.js';
 import { Wakeup } from '../common/wakeup.js';

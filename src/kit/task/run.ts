@@ -3,8 +3,8 @@
 // together with the task's new state.
 
 import { KvorumError } from '../../base/errors.js';
-import { controlOf, type DetachedCommit } from '../../client/transactions/control.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { TransactionScope } from '../../client/index.js';
+import { controlOf, type DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';

@@ -1,8 +1,7 @@
 // Moves delayed tasks to the ready queue when they are due. It reads from the earliest time that can have a
 // task, so it does not scan the keys that it has already deleted.
 
-import type { Entry } from '../../client/entry.js';
-import type { Step } from '../../client/transactions/types.js';
+import type { Entry, Step } from '../../client/index.js';
 import { endOf, parseTimedKey, timedKey } from './layout.js';
 import { batchMax } from './moves.js';
 import { parseTicket } from './records.js';

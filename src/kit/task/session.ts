@@ -3,8 +3,7 @@
 // session with a new id.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Lease } from '../../client/leases/types.js';
-import type { WatchEvent } from '../../client/watch/types.js';
+import type { Lease, WatchEvent } from '../../client/index.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { newId } from '../common/ids.js';
 import { Wakeup } from '../common/wakeup.js';

@@ -1,6 +1,6 @@
 // Validates the options of a task, and bundles what all parts of one queue share.
 
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
 import { checkInteger, checkKeepMs } from '../common/arguments.js';
 import { kitLimits } from '../common/limits.js';
 import type { Format } from '../common/values.js';

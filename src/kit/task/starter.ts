@@ -2,9 +2,8 @@
 // second task.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid } from '../../client/arguments.js';
-import type { Entry } from '../../client/entry.js';
-import type { PutStampedStep, PutStep, TransactionScope } from '../../client/transactions/types.js';
+import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
+import { describeArgument, invalid } from '../../client/internal.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { fingerprint, newId } from '../common/ids.js';

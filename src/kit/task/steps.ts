@@ -2,8 +2,8 @@
 // runs and is recorded. Any failure aborts the run, so catching a step's error cannot make the task succeed.
 
 import { KvorumError } from '../../base/errors.js';
-import { controlOf } from '../../client/transactions/control.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { TransactionScope } from '../../client/index.js';
+import { controlOf } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
 import { schemaless } from '../common/values.js';

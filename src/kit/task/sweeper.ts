@@ -1,6 +1,6 @@
 // Deletes the records of tasks and of `once` calls that ended more than `keepMs` ago.
 
-import type { Kvorum } from '../../client/api.js';
+import type { Kvorum } from '../../client/index.js';
 import { endOf, parseTimedKey, timedKey, type Layout } from './layout.js';
 import type { TaskRecord } from './records.js';
 

@@ -1,7 +1,6 @@
 // `task`, the entry point of a durable work queue. It validates arguments and delegates to the other files.
 
-import type { Kvorum } from '../../client/api.js';
-import type { TransactionScope } from '../../client/transactions/types.js';
+import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
 import type { Running } from '../common/running.js';

@@ -3,7 +3,7 @@
 // themselves are read from history afterwards.
 
 import { assertNever } from '../../../base/assert.js';
-import { transactionTooLarge } from '../../../client/engine/transaction-limits.js';
+import { transactionTooLarge } from '../../../client/internal.js';
 import type { KeySpan, PutOperation, TransactionOperation, TransactionStep } from '../../../kv/commands.js';
 import { findDuplicateWrite } from '../../../kv/operations/transactions/duplicate-writes.js';
 import type { EtcdContext } from '../context.js';

@@ -3,7 +3,7 @@
 
 import { z } from 'zod';
 import { asBuffer } from '../../../base/bytes.js';
-import type { AccessDefinitions, AccessGrant } from '../../../client/access/types.js';
+import type { AccessDefinitions, AccessGrant } from '../../../client/index.js';
 import { userLimitNames } from '../../../kv/access/model.js';
 import { conditionOf, entityTag } from '../headers.js';
 import { anyNotation } from '../json-body.js';

@@ -1,7 +1,7 @@
 // The routes that describe the cluster and the caller.
 
 import { z } from 'zod';
-import { statusToJson } from '../../../client/json.js';
+import { statusToJson } from '../../../client/internal.js';
 import { userOf } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
 import { jsonReply } from '../reply.js';

@@ -1,8 +1,8 @@
 // Get, put and delete of one key, which is given in the path or as `?key=`.
 
 import { fromByteString, type ByteString } from '../../../base/bytes.js';
-import { formatKey } from '../../../client/call-errors.js';
-import { ConflictError } from '../../../client/errors.js';
+import { ConflictError } from '../../../client/index.js';
+import { formatKey } from '../../../client/internal.js';
 import { kvLimits } from '../../../kv/commands.js';
 import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '../../../kv/commands.js';
 import { conditionOf, entityTag, guardOf, headerOf, idempotencyKeyOf, tagsOf } from '../headers.js';

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
-import type { KvorumClient } from '../../../client/client.js';
+import type { KvorumClient } from '../../../client/index.js';
 import type * as Kit from '../kit-admin.js';
 import { integer, key } from '../parameters.js';
 import { HttpError, invalid, problemOf } from '../problem.js';

@@ -3,9 +3,8 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import type { Entry } from '../../../client/entry.js';
-import { conflicts, permitsOf, type Mode } from '../../../client/recipes/modes.js';
-import { contendersOf, type Contender } from '../../../client/recipes/wait-queue.js';
+import type { Entry } from '../../../client/index.js';
+import { conflicts, contendersOf, permitsOf, type Contender, type Mode } from '../../../client/internal.js';
 import type { LeaseId } from '../../../kv/commands.js';
 import { callParameters, integer, key } from '../parameters.js';
 import { invalid } from '../problem.js';

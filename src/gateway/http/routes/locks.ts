@@ -4,11 +4,15 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import * as check from '../../../client/arguments.js';
-import { formatKey } from '../../../client/call-errors.js';
-import { nextKey } from '../../../client/key-order.js';
-import { conflicting } from '../../../client/recipes/modes.js';
-import { readWaitQueue, type WaitQueueState } from '../../../client/recipes/wait-queue.js';
+import {
+  conflicting,
+  formatKey,
+  keyOf,
+  lockNameOf,
+  nextKey,
+  readWaitQueue,
+  type WaitQueueState,
+} from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { anyNotation } from '../json-body.js';
 import { callParameters, integer, key as keyParameter, leaseId, waitMsMax } from '../parameters.js';
@@ -88,7 +92,7 @@ export const lockRoutes: readonly Route[] = [
 
 async function acquire(context: LockContext): Promise<Reply> {
   const { name, lease, waitMs = defaultWaitMs } = context.json;
-  const key = `${check.lockNameOf(name)}/${lease.toString(16)}`;
+  const key = `${lockNameOf(name)}/${lease.toString(16)}`;
   const untilMs = context.backend.env.clock.nowMs() + waitMs;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const queue = await readQueue(context);
@@ -180,7 +184,7 @@ async function awaitLock(
 }
 
 function spanOfKey(key: string): KeySpan {
-  const start = check.keyOf(key);
+  const start = keyOf(key);
   return { start, end: nextKey(start) };
 }
 

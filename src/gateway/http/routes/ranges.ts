@@ -1,7 +1,7 @@
 // The reads of several records: a page of a range, a count, and the history of a key.
 
 import { z } from 'zod';
-import { restAfter } from '../../../client/key-order.js';
+import { restAfter } from '../../../client/internal.js';
 import { decodeCursor, encodeCursor } from '../cursor.js';
 import { consistencyOf, flag, integer, key, readParameters, spanOf, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';

@@ -2,9 +2,8 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import { outcomeToJson } from '../../../client/json.js';
-import { transactionOf } from '../../../client/transactions/operations.js';
-import type { Transaction } from '../../../client/transactions/types.js';
+import type { Transaction } from '../../../client/index.js';
+import { outcomeToJson, transactionOf } from '../../../client/internal.js';
 import { guardOf, idempotencyKeyOf } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import { callParameters } from '../parameters.js';

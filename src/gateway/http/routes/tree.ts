@@ -3,7 +3,7 @@
 
 import { z } from 'zod';
 import { asBuffer, prefixEnd, type ByteString } from '../../../base/bytes.js';
-import { nextKey } from '../../../client/key-order.js';
+import { nextKey } from '../../../client/internal.js';
 import type { KeyRecord, Revision } from '../../../kv/commands.js';
 import { callParameters, integer, key, type ParametersOf } from '../parameters.js';
 import { invalid } from '../problem.js';

@@ -1,7 +1,7 @@
 // Parameters and responses shared by the HTTP routes that write.
 
 import { defined } from '../../../base/assert.js';
-import type { WriteOptions } from '../../../client/options.js';
+import type { WriteOptions } from '../../../client/index.js';
 import type { Guard } from '../../../kv/commands.js';
 import { signalOfBody } from '../parse-queue.js';
 import { textOf } from '../reply.js';
