@@ -104,5 +104,8 @@ test('a node does not join with a log from an earlier membership', async () => {
       ask: () => expect.unreachable('the cluster is asked'),
     },
   );
-  await expect(joins).rejects.toMatchObject({ code: 'CORRUPT', message: /has a log but no cluster\.json/ });
+  await expect(joins).rejects.toMatchObject({
+    code: 'CORRUPT',
+    message: expect.stringMatching(/has a log but no cluster\.json/) as unknown,
+  });
 });
