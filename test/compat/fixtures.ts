@@ -20,10 +20,10 @@ export interface Expected {
   readonly past: { readonly revision: number; readonly entries: readonly ExpectedEntry[] };
 }
 
-export function unpackFixture(name: string, directory: string): Expected {
-  const archive = fileURLToPath(new URL(`fixtures/data-${name}.tar.gz`, import.meta.url));
+export function unpackFixture<T = Expected>(name: string, directory: string): T {
+  const archive = fileURLToPath(new URL(`fixtures/${name}.tar.gz`, import.meta.url));
   execFileSync('tar', ['-xzf', archive, '-C', directory]);
-  return JSON.parse(readFileSync(join(directory, 'expected.json'), 'utf8')) as Expected;
+  return JSON.parse(readFileSync(join(directory, 'expected.json'), 'utf8')) as T;
 }
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex').slice(0, 16);

@@ -1,4 +1,4 @@
-// The reader of release a046669's data directories: which logged commands it executes, and what it refuses.
+// The reader of format 1 data directories: which logged commands it executes, and what it refuses.
 
 import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -118,7 +118,7 @@ test.each([
   ['n2/wal/0000000005.wal', 'missing', '.wal'],
   ['n2/wal', 'missing', 'wal'],
 ] as const)('a directory with %s %s is refused and left unchanged', async (file, damage, named) => {
-  unpackFixture('a046669', directory);
+  unpackFixture('data-format-1', directory);
   damages[damage](join(directory, file));
   const before = fingerprint(directory).slice(1);
   const dataDirectory = join(directory, file.slice(0, 2));
@@ -134,7 +134,7 @@ test.each([
   ['the last one', 'history ends at revision 1037'],
   ['one in between', 'history lacks a record before'],
 ])('a store that lacks a history record is refused: %s', async (which, message) => {
-  unpackFixture('a046669', directory);
+  unpackFixture('data-format-1', directory);
   const copy = join(directory, 'n1/db');
   const store = new Level<Buffer, Buffer>(copy, { keyEncoding: 'buffer' });
   const keys = await store.keys({ gt: Buffer.from('V/'), lt: Buffer.from('V0') }).all();

@@ -1,4 +1,4 @@
-// Configurations that release a046669 accepted: a single Raft timeout, and a cluster written by hand.
+// Configurations that the first release accepted: a single Raft timeout, and a cluster written by hand.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -29,7 +29,7 @@ describe('Raft timeouts that a cluster file leaves out', () => {
     expect(timeoutsOf(parse(raft))).toEqual(expected);
   });
 
-  test('fit whatever was valid with the defaults of a046669', () => {
+  test('fit whatever was valid with the defaults of the first release', () => {
     const timeout = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max });
     const fields = {
       heartbeatIntervalMs: timeout(300),

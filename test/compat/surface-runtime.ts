@@ -11,6 +11,7 @@ import * as server from '../../src/server/index.js';
 import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';
+import { httpSurface } from './surface-http.js';
 
 const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing, 'kvorum/kit': kit };
 
@@ -32,6 +33,10 @@ export async function runtimeSurface(): Promise<string[]> {
     ...Object.entries(nodeSettings).flatMap(([group, settings]) =>
       Object.keys(settings).map((name) => `setting ${group}.${name}`),
     ),
+    ...Object.entries(server.defaultNodeConfig).flatMap(([group, values]) =>
+      Object.entries(values as object).map(([name, value]) => `default ${group}.${name} ${String(value)}`),
+    ),
+    ...httpSurface(),
   ];
 }
 

@@ -6,7 +6,7 @@ import { runtimeSurface } from './surface-runtime.js';
 
 const surface = await runtimeSurface();
 
-test('every export, command, flag, code, metric, log event and setting of the report still exists', () => {
+test('every export, command, flag, code, metric, log event, setting and route of the report still exists', () => {
   expect(missingFrom(surface, 'runtime')).toEqual([]);
 });
 
@@ -19,6 +19,9 @@ test.each([
   'metric kvorum_clients gauge',
   'log-event nodeStarted',
   'setting wal.segmentBytes',
+  'default raft.heartbeatIntervalMs 100',
+  'http POST /v1/txn',
+  'http GET /v1/status 200 .nodes[].id',
 ])('the removal of %j is detected, and an addition is not reported', (item) => {
   const changed = [...surface.filter((other) => other !== item), 'command something-new'];
   expect(missingFrom(changed, 'runtime')).toContain(item);

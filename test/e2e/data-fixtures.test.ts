@@ -64,9 +64,11 @@ const limits = [
   [21, '10'],
 ];
 
-test('the data directories of 13795380 open whole', async () => {
+const versions = ['0.1.0', '0.2.0'];
+
+test.each(versions)('the data directories of %s open whole', async (version) => {
   const cwd = temporaryDirectory();
-  const expected = unpackFixture('13795380', cwd);
+  const expected = unpackFixture(`data-${version}`, cwd);
   const { kv } = await startNodes(cwd, three, '');
   await expectWhole(kv, expected);
   expect((await kv.status()).clusterId).toBe(expected.clusterId);
@@ -78,9 +80,9 @@ test('the data directories of 13795380 open whole', async () => {
   expect((await kv.queue('mail').take()).entry.text()).toBe('to Ada');
 });
 
-test('the backup of 13795380 restores, and its export imports with a raised revision', async () => {
+test.each(versions)('the backup of %s restores, and its export imports', async (version) => {
   const cwd = temporaryDirectory();
-  const { entries } = unpackFixture('13795380', cwd);
+  const { entries } = unpackFixture(`data-${version}`, cwd);
   const saved = entries.filter(({ modRevision, leaseId }) => modRevision <= 1_037 && leaseId === 0);
   const restored = await entriesOf(
     (await startNodes(cwd, ['n1'], 'restored-', ['--restore', 'fixture.backup'])).kv,
@@ -105,9 +107,9 @@ test('the backup of 13795380 restores, and its export imports with a raised revi
   expect(Math.min(...imported.map(({ modRevision }) => modRevision))).toBeGreaterThan(1_037);
 });
 
-test('a cluster of a046669 is migrated with its revisions, and later backups are renumbered', async () => {
+test('a format 1 cluster is migrated with its revisions, and later backups are renumbered', async () => {
   const cwd = temporaryDirectory();
-  const expected = unpackFixture('a046669', cwd);
+  const expected = unpackFixture('data-format-1', cwd);
   const before = three.map((id) => fingerprint(join(cwd, id)));
   const refused = await runCommand(
     ['start', '--cluster', 'cluster.json', '--node', 'n2', '--data-dir', 'n2'],
@@ -150,9 +152,9 @@ test('a cluster of a046669 is migrated with its revisions, and later backups are
   expect((await again.kv.get('after'))?.modRevision).toBeGreaterThan(2 ** 32);
 });
 
-test('writes that a046669 had only in its log are migrated, with or without history', async () => {
+test('writes that a format 1 node had only in its log are migrated, with or without history', async () => {
   const cwd = temporaryDirectory();
-  const expected = unpackFixture('a046669-log', cwd);
+  const expected = unpackFixture('data-format-1-log', cwd);
   await kvorum(cwd, 'backup', 'save', 'whole.backup', '--data-dir', 'n1');
   await expectWhole((await startNodes(cwd, ['n1'], 'whole-', ['--restore', 'whole.backup'])).kv, expected);
   await kvorum(cwd, 'backup', 'save', 'current.backup', '--data-dir', 'n1', '--current-only');

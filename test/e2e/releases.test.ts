@@ -12,14 +12,19 @@ import { connectTo, cleanUpAll, onCleanup } from './processes.js';
 
 afterEach(cleanUpAll);
 
-test('a cluster of 13795380 is upgraded under load, with its client library still connected', async () => {
-  const result = await rollingUpgrade(await buildOf(releases.previous));
+test('a cluster of 0.1.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.1.0']));
   expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
   expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
 });
 
-test('between a046669 and this version, a call fails with the side to upgrade', async () => {
-  const oldBuild = await buildOf(releases.protocol2);
+test('a cluster of 0.2.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.2.0']));
+  expect(result).toMatchObject({ fromLevel: 9, toLevel: formatLevels.max, refusedBefore: [] });
+});
+
+test('between the first release and this version, a call fails with the side to upgrade', async () => {
+  const oldBuild = await buildOf(releases.first);
   const [oldCluster, newCluster] = (await freePorts(2)).map((port) => new MixedCluster([port])) as [
     MixedCluster,
     MixedCluster,

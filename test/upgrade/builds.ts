@@ -10,8 +10,8 @@ import type { connect } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
 import { temporaryDirectory } from '../e2e/processes.js';
 
-/** The commits that were released, oldest first. */
-export const releases = { protocol2: 'a046669', previous: '13795380' } as const;
+/** The commit of each release. The first one has no version of its own: it also reports 0.1.0. */
+export const releases = { first: 'a046669', '0.1.0': '13795380', '0.2.0': 'eaaec4ba' } as const;
 
 /** Returns the directory of the package. It uses the current `node_modules`, and its types are stripped, not checked. */
 export async function buildOf(commit: string): Promise<string> {

@@ -1,8 +1,9 @@
-// Upgrades a cluster of an earlier build node by node, under load from clients of both builds, and then raises
+// Upgrades a cluster of an earlier build node by node, under load from clients of both builds, and then upgrades
 // its format level. Throws if a write is lost or repeated, or if a step behaves otherwise than documented.
 
 import assert from 'node:assert/strict';
 import type { KvorumClient } from '../../src/client/index.js';
+import { commandLevels, formatLevels } from '../../src/kv/format-level.js';
 import { root } from '../e2e/doc-examples.js';
 import { agreedStatus, connectTo, onCleanup, runUntil, untilPrints } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
@@ -52,17 +53,24 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
   await untilServing();
   const toLevel = await untilCaughtUp(kv);
-  assert.ok(toLevel > fromLevel, `both builds support no more than format level ${fromLevel}`);
+  assert.equal(toLevel, formatLevels.max);
   for (const { ask, code } of probes)
     await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
-  await checkLargeValue(kv, oldClient);
+  if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);
+  else assert.deepEqual((await oldClient.get(largeKey))?.value, (await kv.get(largeKey))?.value);
   await rollOutAccess(kv, oldClient, { endpoints, prefixes: ['old/', 'new/'] }, untilServing);
 
   await cluster.stop('n2');
   const downgraded = cluster.start('n2', earlier);
-  await untilPrints(downgraded, /store format 7.*use a newer kvorum/);
-  assert.notEqual((await downgraded.result).code, 0);
-  cluster.start('n2', root);
+  if (toLevel > fromLevel) {
+    await untilPrints(downgraded, new RegExp(`store format ${fromLevel + 1}.*use a newer kvorum`));
+    assert.notEqual((await downgraded.result).code, 0);
+    cluster.start('n2', root);
+  } else {
+    // Without a newer format level, a node can return to the earlier build at any time.
+    await untilServing();
+    await cluster.replace('n2', root);
+  }
   await untilServing();
 
   const rounds = await Promise.all(loads.map((load) => load.stopAndVerify()));
@@ -71,7 +79,7 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   return { fromLevel, toLevel, refusedBefore: tooNew.map(({ name }) => name), rounds };
 }
 
-/** A value above 1 MiB fails only the calls of an earlier client that would return it. */
+/** A value above 1 MiB fails only those calls of a 0.1.0 client that would return it. */
 async function checkLargeValue(kv: KvorumClient, oldClient: KvorumClient): Promise<void> {
   const entry = await kv.get(largeKey);
   assert.ok(entry !== undefined && entry.value.length > 1_048_576);
