@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { defined } from '../src/base/assert.js';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/cli/local-cluster.js';
+import { freePorts } from '../src/local/local-cluster.js';
 import type * as library from '../src/client/index.js';
 import { onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
 import { waitTimeoutMs, until } from '../test/waiting.js';

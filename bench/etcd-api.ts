@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { defined } from '../src/base/assert.js';
 import type { Workload } from '../src/cli/bench/load.js';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts, LocalCluster, type LocalNode } from '../src/cli/local-cluster.js';
+import { freePorts, LocalCluster, type LocalNode } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import { cleanUpAll, startCommand, temporaryDirectory } from '../test/e2e/processes.js';
 import { aWhile, until } from '../test/waiting.js';

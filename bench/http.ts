@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { defined } from '../src/base/assert.js';
 import { CpuMeter, memoryOf, type NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/cli/local-cluster.js';
+import { freePorts } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import {
   cleanUpAll,

@@ -6,7 +6,7 @@ import { chownSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/cli/local-cluster.js';
+import { freePorts } from '../src/local/local-cluster.js';
 import { onCleanup, temporaryDirectory } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
 import { countdown, inFlight, payload, repeat, type KitLoad } from './kit-loads.js';

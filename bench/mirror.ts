@@ -7,7 +7,7 @@
 // p99 is under 1 s.
 
 import { parseArgs } from 'node:util';
-import { parseRecord, recordKey } from '../src/cli/mirror/record.js';
+import { parseRecord, recordKey } from '../src/mirror/record.js';
 import type { Kvorum } from '../src/client/index.js';
 import { cleanUpAll, startCluster, startCommand, untilPrints } from '../test/e2e/processes.js';
 import { aWhile, until } from '../test/waiting.js';

@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts } from '../src/cli/local-cluster.js';
+import { freePorts } from '../src/local/local-cluster.js';
 import { connect, type KvorumClient } from '../src/client/index.js';
 import {
   cleanUpAll,

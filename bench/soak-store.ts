@@ -14,7 +14,7 @@ import { BackupDecoder } from '../src/backup/decoder.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { connect, KvorumError, type KvorumClient } from '../src/client/index.js';
 import { ContentHash, hashHex, hashRecord } from '../src/kv/state-hash.js';
-import { freePorts, LocalCluster } from '../src/cli/local-cluster.js';
+import { freePorts, LocalCluster } from '../src/local/local-cluster.js';
 import {
   connectTo,
   currentLeader,

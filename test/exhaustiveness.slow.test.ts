@@ -69,7 +69,7 @@ const cases: readonly Case[] = [
     member: "{ readonly kind: 'madeUpClientFrame' }",
     marker: 'madeUpClientFrame',
     places: [
-      'src/server/api/websocket.ts',
+      'src/server/api/client-connections.ts',
       'src/server/api/requests.ts',
       'src/wire/clients/request-codec.ts',
       'src/wire/clients/requests.ts',

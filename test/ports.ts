@@ -2,7 +2,7 @@
 // each Vitest worker takes its ports from a range of its own, and hands them out in order.
 
 import { randomInt } from 'node:crypto';
-import { takenPort } from '../src/cli/local-cluster.js';
+import { takenPort } from '../src/local/local-cluster.js';
 
 /** Above 10080, which `fetch` and browsers refuse, and below the ports that `chaos` and `bench` choose. */
 const [portMin, portMax] = [10_100, 22_000];

@@ -13,7 +13,6 @@ import {
   locationOf,
   repositorySources,
   root,
-  serverEntry,
   target,
   visit,
   type Source,
@@ -38,7 +37,7 @@ const accessFormat = ['model', 'validation', 'encoding'].map((name) => `src/kv/a
 
 /** The import table of the architecture page (ARCHITECTURE.md). */
 const importTable: Readonly<Record<string, DirectoryRule>> = {
-  base: { code: [], modules: ['node:zlib'] },
+  base: { code: [], modules: ['node:buffer', 'node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
   wire: {
@@ -87,18 +86,39 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: clientEntries,
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
+  embedded: { code: ['base', 'server', 'gateway'], modules: ['node:timers'] },
+  mirror: {
+    code: ['base'],
+    types: ['kv'],
+    files: ['src/client/index.ts', 'src/client/copied-value.ts', 'src/kv/revision-gaps.ts'],
+    modules: ['node:crypto', 'node:timers'],
+  },
+  local: { code: ['base'], modules: ['node:*'] },
   console: { code: [], files: ['src/base/assert.ts'], modules: ['preact', '@preact/signals', 'uplot'] },
   sim: {
     code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'gateway'],
     modules: [],
   },
   chaos: {
-    code: ['base', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'sim'],
+    code: ['base', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'sim', 'mirror', 'local'],
+    files: ['src/backup/ranking.ts', 'src/certificates/file-names.ts'],
     modules: ['node:*'],
   },
   cli: {
-    code: ['certificates', 'backup', 'server', 'client', 'gateway', 'kit', 'sim', 'chaos'],
-    files: ['src/base/assert.ts', 'src/base/json.ts', 'src/base/text.ts'],
+    code: [
+      'certificates',
+      'backup',
+      'server',
+      'client',
+      'gateway',
+      'kit',
+      'embedded',
+      'mirror',
+      'local',
+      'sim',
+      'chaos',
+    ],
+    files: ['src/base/assert.ts', 'src/base/escapes.ts', 'src/base/json.ts', 'src/base/text.ts'],
     modules: ['node:*', 'commander', 'yaml'],
   },
 };
@@ -106,7 +126,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
 const entryPoints = [
   ...clientEntries,
   'src/kit/index.ts',
-  'src/server/index.ts',
+  'src/embedded/index.ts',
   'src/sim/index.ts',
   // Inlined into the chaos report and run by the browser.
   'src/chaos/report/timeline.js',
@@ -125,8 +145,6 @@ const directoryOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec
 function checkImports(source: Source): string[] {
   const directory = directoryOf(source.path);
   if (directory === undefined) return [];
-  // The entry point `kvorum/server` also exports what lies above the gateway.
-  if (source.path === serverEntry) return [];
   const rule = importTable[directory];
   if (rule === undefined) return [`${source.path}: src/${directory} is not in the import table`];
   const violations: string[] = [];

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { asksForJson, checkArguments, checkCommandName } from './terminal/arguments.js';
 import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
-import { visibleLines } from './terminal/escapes.js';
+import { visibleLines } from '../base/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { endOnBrokenPipe } from './terminal/output.js';
 import { withoutSecretOption } from './terminal/token.js';
@@ -34,12 +34,15 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['watch'], load: async () => (await import('./commands/watch.js')).addWatchCommand },
   { names: ['lease'], load: async () => (await import('./commands/leases.js')).addLeaseCommands },
   { names: ['lock', 'elect'], load: async () => (await import('./commands/lock.js')).addLockCommands },
-  { names: ['log'], load: async () => (await import('./kit/log.js')).addLogCommands },
-  { names: ['task'], load: async () => (await import('./kit/task.js')).addTaskCommands },
-  { names: ['service'], load: async () => (await import('./kit/service.js')).addServiceCommands },
-  { names: ['migration'], load: async () => (await import('./kit/migration.js')).addMigrationCommands },
+  { names: ['log'], load: async () => (await import('./commands/kit/log.js')).addLogCommands },
+  { names: ['task'], load: async () => (await import('./commands/kit/task.js')).addTaskCommands },
+  { names: ['service'], load: async () => (await import('./commands/kit/service.js')).addServiceCommands },
+  {
+    names: ['migration'],
+    load: async () => (await import('./commands/kit/migration.js')).addMigrationCommands,
+  },
   { names: ['status'], load: async () => (await import('./commands/status.js')).addStatusCommand },
-  { names: ['doctor'], load: async () => (await import('./doctor/doctor.js')).addDoctorCommand },
+  { names: ['doctor'], load: async () => (await import('./commands/doctor.js')).addDoctorCommand },
   { names: ['console'], load: async () => (await import('./commands/console.js')).addConsoleCommand },
   { names: ['member'], load: async () => (await import('./commands/member.js')).addMemberCommands },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.js')).addUpgradeCommand },
@@ -52,18 +55,18 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['export', 'import'], load: async () => (await import('./commands/export.js')).addExportCommands },
   { names: ['mirror'], load: async () => (await import('./commands/mirror.js')).addMirrorCommand },
   { names: ['cert'], load: async () => (await import('./commands/cert.js')).addCertificateCommands },
-  { names: ['access'], load: async () => (await import('./access/access.js')).addAccessCommands },
+  { names: ['access'], load: async () => (await import('./commands/access/access.js')).addAccessCommands },
   {
     names: ['completion'],
     load: async () => {
-      const { addCompletionCommand } = await import('./completion/completion.js');
+      const { addCompletionCommand } = await import('./commands/completion.js');
       return (program) => addCompletionCommand(program, () => createProgram());
     },
   },
-  { names: ['bench'], load: async () => (await import('./bench/bench.js')).addBenchCommand },
-  { names: ['sim'], load: async () => (await import('./sim/sim.js')).addSimCommand },
-  { names: ['chaos'], load: async () => (await import('./chaos/chaos.js')).addChaosCommand },
-  { names: ['chaos-load'], load: async () => (await import('./chaos/load.js')).addChaosLoadCommand },
+  { names: ['bench'], load: async () => (await import('./commands/bench.js')).addBenchCommand },
+  { names: ['sim'], load: async () => (await import('./commands/sim.js')).addSimCommand },
+  { names: ['chaos'], load: async () => (await import('./commands/chaos.js')).addChaosCommand },
+  { names: ['chaos-load'], load: async () => (await import('./commands/chaos-load.js')).addChaosLoadCommand },
 ];
 
 /**

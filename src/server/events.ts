@@ -5,10 +5,15 @@
 import type { Clock, LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
 import type { LogDivergence } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
-import type { HashDifference } from './replica/hash-comparison.js';
 import type { StorageEvent } from '../storage/events.js';
 import type { Corruption, CorruptionMarker } from '../storage/data-dir/corruption-marker.js';
 import type { TransportEvent } from '../transport/events.js';
+
+/** Each member's hash at `index`. */
+export interface HashDifference {
+  readonly index: LogIndex;
+  readonly hashes: readonly (readonly [nodeId: NodeId, hash: string])[];
+}
 
 /** Scheduled backups. */
 type BackupEvent =

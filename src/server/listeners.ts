@@ -13,7 +13,7 @@ import { splitAddress } from './config/address.js';
 import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from './config/tls.js';
 import type { NodeEvent } from './events.js';
 import { checkExposure, isLoopback, listenWhenResolvable } from './listen-address.js';
-import { CertificateReloader } from './observability/cert-reloader.js';
+import { CertificateReloader } from './tls/cert-reloader.js';
 import { systemClock, systemTimers } from './platform.js';
 
 export interface ListenerOptions {

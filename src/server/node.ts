@@ -22,7 +22,7 @@ import type { UserSlots } from './access/user-limits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
 import { errorResponse, type Caller, type Principal } from './api/caller.js';
-import { Clients, type ClientLinks } from './api/websocket.js';
+import { Clients, type ClientLinks } from './api/client-connections.js';
 import { Dispatcher, type RequestFrame } from './api/dispatcher.js';
 import { InProcessLinks, type InProcessClient, type InProcessLink } from './api/in-process-links.js';
 import { LocalCallers } from './api/local-callers.js';

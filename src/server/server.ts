@@ -34,7 +34,7 @@ import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
-import { AnonymousLeases } from './observability/anonymous-leases.js';
+import { AnonymousLeases } from './access/anonymous-leases.js';
 import { AuditLog } from './observability/audit-log.js';
 import { openAuditOutput } from './observability/audit-output.js';
 import { createRoutes } from './observability/http.js';

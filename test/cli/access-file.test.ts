@@ -1,7 +1,7 @@
 // The file of `kvorum access export` and `apply`.
 
 import { expect, test } from 'vitest';
-import { parseAccessFile, tableToJson, tableToYaml } from '../../src/cli/access/file.js';
+import { parseAccessFile, tableToJson, tableToYaml } from '../../src/cli/commands/access/file.js';
 import { definitionsOf } from '../../src/client/access/difference.js';
 import type { AccessTable } from '../../src/client/index.js';
 

@@ -6,8 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { LineError, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
 import { importEntries } from '../../src/cli/backups/import.js';
 import { linesOf } from '../../src/cli/backups/text-lines.js';
-import { jsonOf } from '../../src/cli/terminal/escapes.js';
-import { bytesToJson } from '../../src/cli/terminal/output.js';
+import { jsonOf, bytesToJson } from '../../src/base/escapes.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { iterations } from '../iterations.js';
 

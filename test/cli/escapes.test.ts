@@ -12,7 +12,7 @@ import {
   parseKey,
   visible,
   visibleLines,
-} from '../../src/cli/terminal/escapes.js';
+} from '../../src/base/escapes.js';
 
 const anyText = fc.string({ unit: 'binary' });
 const anyBytes = fc.oneof(

@@ -3,11 +3,11 @@
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { Backlog } from '../../src/cli/mirror/backlog.js';
-import { Mirror, type MirrorOptions } from '../../src/cli/mirror/mirror.js';
-import type { MirrorEnv } from '../../src/cli/mirror/outages.js';
-import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
-import { takeOver } from '../../src/cli/mirror/take-over.js';
+import { Backlog } from '../../src/mirror/backlog.js';
+import { Mirror, type MirrorOptions } from '../../src/mirror/mirror.js';
+import type { MirrorEnv } from '../../src/mirror/outages.js';
+import { parseRecord, recordKey } from '../../src/mirror/record.js';
+import { takeOver } from '../../src/mirror/take-over.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { readableLogLine } from '../../src/cli/terminal/log-lines.js';
+import { readableLogLine } from '../../src/local/log-lines.js';
 import { alignColumns, entryToJson, fitColumns, formatBytes } from '../../src/cli/terminal/output.js';
 import { bar, Progress } from '../../src/cli/terminal/progress.js';
 

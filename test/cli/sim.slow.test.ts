@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { parseSeed } from '../../src/cli/sim/sim.js';
+import { parseSeed } from '../../src/cli/commands/sim.js';
 import { failureKindOf, type RunReport } from '../../src/cli/sim/jobs.js';
 import { failuresKept, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { completeCluster } from '../../src/server/config/cluster-options.js';
 import { validateNodeConfig } from '../../src/server/config/node-config.js';
-import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/server/index.js';
+import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/embedded/index.js';
 
 const address = '127.0.0.1:7401';
 const parse = (raft: object): NodeConfig =>

@@ -7,7 +7,7 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as client from '../../src/client/index.js';
 import * as kit from '../../src/kit/index.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
-import * as server from '../../src/server/index.js';
+import * as server from '../../src/embedded/index.js';
 import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';

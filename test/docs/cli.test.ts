@@ -2,7 +2,7 @@
 
 import type { Argument, Command, Option } from 'commander';
 import { test } from 'vitest';
-import { loadCommandName } from '../../src/cli/chaos/processes.js';
+import { loadCommandName } from '../../src/chaos/runner/processes.js';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
 import { code, escaped, expectSections, table } from './markdown.js';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { untilMetricsExpire, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';

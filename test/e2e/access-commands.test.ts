@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeOf } from '../../src/cli/terminal/exit-codes.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
-import { loadClusterFile, startServer, type RunningServer } from '../../src/server/index.js';
+import { loadClusterFile, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { blocksOf, readPage } from './doc-examples.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { localCertificates } from '../../src/cli/certificates/local.js';
 import { connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { ChangingCluster } from './changing-cluster.js';

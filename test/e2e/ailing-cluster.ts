@@ -4,12 +4,13 @@
 import { join } from 'node:path';
 import type { Disk } from '../../src/base/env.js';
 import { issueCertificates } from '../../src/cli/certificates/issue.js';
-import { localCertificates, type LocalCertificates } from '../../src/cli/certificates/local.js';
+import { localCertificates } from '../../src/cli/certificates/local.js';
+import type { LocalCertificates } from '../../src/local/local-cluster.js';
 import { NodeHttp } from '../../src/cli/doctor/node-http.js';
 import { tlsOf } from '../../src/client/arguments.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { CredentialSource, readCredentials } from '../../src/client/links/tls-credentials.js';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { aWhile, waitTimeoutMs } from '../waiting.js';
 import { agreedStatus, connectTo, onCleanup, temporaryDirectory } from './processes.js';

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
 import { curlOf } from '../../src/console/text/curl.js';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import {
   cleanUpAll,

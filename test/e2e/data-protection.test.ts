@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { openSalvagedBackup } from '../../src/server/backup/salvage.js';
-import { parseClusterConfig, startServer, type ServerOptions } from '../../src/server/index.js';
+import { parseClusterConfig, startServer, type ServerOptions } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { cleanUpAll, onCleanup, runCommand, temporaryDirectory } from './processes.js';

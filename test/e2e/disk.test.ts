@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/client/index.js';
-import { LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/local/local-cluster.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { readJsonFile, writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { freePorts } from '../ports.js';

@@ -8,7 +8,7 @@ import { Etcd3, type IOptions } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { localCertificates } from '../../src/cli/certificates/local.js';
 import { connect } from '../../src/client/index.js';
-import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';

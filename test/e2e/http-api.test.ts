@@ -10,7 +10,7 @@ import SwaggerParser from '@apidevtools/swagger-parser';
 import { EventSource } from 'eventsource';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { localCertificates } from '../../src/cli/certificates/local.js';
-import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import type { Json } from '../gateway/http/formats.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';

@@ -17,7 +17,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { waitUntilWhole } from '../../dist/cli/bench/failover.js';
-import { freePorts, LocalCluster } from '../../dist/cli/local-cluster.js';
+import { freePorts, LocalCluster } from '../../dist/local/local-cluster.js';
 import { connect, KvorumError } from '../../dist/client/index.js';
 
 const { values } = parseArgs({

@@ -6,7 +6,7 @@ import { connect as dial, createServer, type AddressInfo, type Socket } from 'no
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect, type KvorumClient } from '../../src/client/index.js';
-import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { caOf, issued } from '../certificates/helpers.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';

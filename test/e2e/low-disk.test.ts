@@ -7,7 +7,7 @@ import type { Disk } from '../../src/base/env.js';
 import { mebibyte } from '../../src/base/settings.js';
 import { KvorumError } from '../../src/client/index.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
-import { startServer } from '../../src/server/index.js';
+import { startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { connectTo, cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';

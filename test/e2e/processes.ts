@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntilWhole } from '../../src/cli/bench/failover.js';
-import { LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/local/local-cluster.js';
 import {
   type ClusterStatus,
   connect,

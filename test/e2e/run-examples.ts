@@ -2,7 +2,7 @@
 
 import ts from 'typescript';
 import { expect } from 'vitest';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { compileErrorsOf } from './compile-examples.js';

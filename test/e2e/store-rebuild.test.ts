@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, expect, test } from 'vitest';
 import { openOfflineBackup } from '../../src/server/backup/offline.js';
-import { LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/local/local-cluster.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
 import { freePorts } from '../ports.js';
 import { connectTo, cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';

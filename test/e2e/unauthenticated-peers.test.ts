@@ -5,7 +5,8 @@ import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { LocalCluster, type LocalNode } from '../../src/cli/local-cluster.js';
+import { LocalCluster, type LocalNode } from '../../src/local/local-cluster.js';
+import { localCertificates } from '../../src/cli/certificates/local.js';
 import { forge, forgeries } from '../../src/sim/world/attacker/forgeries.js';
 import { encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
@@ -82,7 +83,7 @@ test.each([
     ports: await freePorts(3),
     logLevel: 'debug',
     config: steadyLeader,
-    tls,
+    certificates: tls ? localCertificates : undefined,
     onLine,
   });
   onCleanup(() => cluster.stopAll());

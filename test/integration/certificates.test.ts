@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { certificatesAt } from '../../src/cli/certificates/listing.js';
 import { connect } from '../../src/client/index.js';
-import { loadClusterFile, startServer } from '../../src/server/index.js';
+import { loadClusterFile, startServer } from '../../src/embedded/index.js';
 import { makeCa, makeNode, makeUser } from '../certificates/pki.js';
 import { freePorts } from '../ports.js';
 import { waitTimeoutMs } from '../waiting.js';

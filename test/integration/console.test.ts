@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { Fatal, log, service, task } from '../../src/kit/index.js';
-import { parseClusterConfig, startServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import {
   cleanUpAll,
   connectTo,

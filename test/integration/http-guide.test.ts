@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { parseClusterConfig } from '../../src/server/index.js';
+import { parseClusterConfig } from '../../src/embedded/index.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
 import { cleanUpAll, startCluster, startProgram, steadyLeader } from '../e2e/processes.js';
 import { until } from '../waiting.js';

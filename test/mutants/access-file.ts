@@ -9,7 +9,7 @@ export const accessFileMutants: readonly Mutant[] = [
     test: { file: 'test/cli/access-file.test.ts', name: 'a bound that YAML would cut off is rejected' },
     edits: [
       {
-        file: 'cli/access/file.ts',
+        file: 'cli/commands/access/file.ts',
         find: "node.type === 'PLAIN' && textAfterHash.test(node.comment ?? '')",
         replace: "textAfterHash.test('')",
       },

@@ -43,7 +43,7 @@ export const recoveryMutants: readonly Mutant[] = [
     name: 'a switch-over raises only to the last mirrored revision',
     test: mirror('revisions and fencing tokens do not fall at a switch-over'),
     edits: [
-      { file: 'server/backup/takeover.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
+      { file: 'mirror/takeover-revision.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
     ],
   },
   {
@@ -52,7 +52,7 @@ export const recoveryMutants: readonly Mutant[] = [
     test: tookOver,
     edits: [
       {
-        file: 'cli/mirror/mirror.ts',
+        file: 'mirror/mirror.ts',
         find: "if (found?.phase === 'released') throw releasedError(found);",
         replace: '',
       },
@@ -65,14 +65,14 @@ export const recoveryMutants: readonly Mutant[] = [
       'a revision too large for one transaction is written in pieces, and again after an interruption',
     ),
     edits: [
-      { file: 'cli/mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' },
+      { file: 'mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' },
     ],
   },
   {
     id: 'DR8',
     name: 'a mirror resumes over writes of clients of the target',
     test: mirror('does not resume over what clients wrote to the target while it was stopped'),
-    edits: [{ file: 'cli/mirror/mirror.ts', find: 'await this.expectNoOtherWrites();', replace: '' }],
+    edits: [{ file: 'mirror/mirror.ts', find: 'await this.expectNoOtherWrites();', replace: '' }],
   },
   {
     id: 'DR9',

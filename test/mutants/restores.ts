@@ -116,7 +116,7 @@ export const restoreMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'cli/backups/ranking.ts',
+        file: 'backup/ranking.ts',
         find: 'a.term - b.term || a.index - b.index ||',
         replace: 'a.commitIndex - b.commitIndex ||',
       },
@@ -169,7 +169,7 @@ export const restoreMutants: readonly Mutant[] = [
       name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
     },
     edits: [
-      { file: 'cli/mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' },
+      { file: 'mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' },
     ],
   },
 ];

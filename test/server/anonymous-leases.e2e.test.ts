@@ -9,12 +9,9 @@ import { commandLevels } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import {
-  AnonymousLeases,
-  type AnonymousLeasesOptions,
-} from '../../src/server/observability/anonymous-leases.js';
+import { AnonymousLeases, type AnonymousLeasesOptions } from '../../src/server/access/anonymous-leases.js';
 import { systemEntropy } from '../../src/server/platform.js';
-import { startServer, type RunningServer } from '../../src/server/index.js';
+import { startServer, type RunningServer } from '../../src/embedded/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import { caOf, issued } from '../certificates/helpers.js';

@@ -16,7 +16,7 @@ import { afterEach, expect, test } from 'vitest';
 import { fingerprintOf } from '../../src/certificates/verify.js';
 import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { CertificateReloader } from '../../src/server/observability/cert-reloader.js';
+import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { caOf, issued } from '../certificates/helpers.js';

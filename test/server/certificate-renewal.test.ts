@@ -12,7 +12,7 @@ import { loadClusterFile } from '../../src/server/config/cluster-file.js';
 import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
 import { loadTls } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { CertificateReloader } from '../../src/server/observability/cert-reloader.js';
+import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { makeCa, makeNode, makeUser, pemOf, usage, type Issued } from '../certificates/pki.js';

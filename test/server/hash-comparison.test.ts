@@ -1,11 +1,8 @@
 // State hash comparison over a fake network: what members send, and which of them stop.
 
 import { describe, expect, it } from 'vitest';
-import {
-  HashComparison,
-  type HashComparisonHost,
-  type HashDifference,
-} from '../../src/server/replica/hash-comparison.js';
+import { HashComparison, type HashComparisonHost } from '../../src/server/replica/hash-comparison.js';
+import type { HashDifference } from '../../src/server/events.js';
 import type { StateHashFrame } from '../../src/wire/peers/frames.js';
 
 interface Member {

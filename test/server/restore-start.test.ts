@@ -8,7 +8,7 @@ import { afterAll, expect, test } from 'vitest';
 import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
 import { openBackupFile } from '../../src/server/backup/file.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
-import { startServer } from '../../src/server/index.js';
+import { startServer } from '../../src/embedded/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { firstCurrent, writeCurrent } from '../../src/storage/data-dir/current.js';
 import { backupOf, header } from '../backup/samples.js';

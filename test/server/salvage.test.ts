@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { backupVersionOf } from '../../src/backup/header.js';
-import { ranked } from '../../src/cli/backups/ranking.js';
+import { ranked } from '../../src/backup/ranking.js';
 import { checkComplete } from '../../src/server/backup/restore.js';
 import { applicableLog, reportUnapplied } from '../../src/server/backup/salvage-log.js';
 import { SalvageReport } from '../../src/server/backup/salvage-report.js';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { parseClusterConfig, startServer, type RunningServer } from '../../src/server/index.js';
+import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { waitTimeoutMs } from '../waiting.js';
 

@@ -11,7 +11,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { keyFingerprintOf } from '../../src/certificates/verify.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
-import { startServer, type RunningServer } from '../../src/server/index.js';
+import { startServer, type RunningServer } from '../../src/embedded/index.js';
 import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
 import { steadyLeader } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';

@@ -5,7 +5,7 @@ import type { Identity, LinkId, Network } from '../../src/base/env.js';
 import type { KvorumError } from '../../src/base/errors.js';
 import { anonymous, type ResponseFrame, type Caller, type Principal } from '../../src/server/api/caller.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { Clients, type ClientsOptions } from '../../src/server/api/websocket.js';
+import { Clients, type ClientsOptions } from '../../src/server/api/client-connections.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import { Streams } from '../../src/server/api/streams.js';
 import { decodeServerFrames } from '../../src/wire/clients/response-codec.js';

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { ranked } from '../../src/cli/backups/ranking.js';
+import { ranked } from '../../src/backup/ranking.js';
 import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { saveDirectoryOf } from './offline-backup.js';

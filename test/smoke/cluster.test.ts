@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Links } from '../../src/chaos/links.js';
-import { LocalCluster } from '../../src/cli/local-cluster.js';
+import { LocalCluster } from '../../src/local/local-cluster.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import {
   agreedStatus,

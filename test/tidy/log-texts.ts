@@ -4,7 +4,13 @@
 import ts from 'typescript';
 import { locationOf, visit, type Source } from './sources.js';
 
-const directories = ['src/sim/', 'src/chaos/', 'src/cli/chaos/', 'src/cli/sim/'];
+const directories = [
+  'src/sim/',
+  'src/chaos/',
+  'src/cli/sim/',
+  'src/cli/commands/chaos',
+  'src/cli/commands/sim',
+];
 
 /** Identifiers that hold log text. */
 const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);

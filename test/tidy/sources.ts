@@ -75,6 +75,3 @@ export function target(source: Source, specifier: string): string | undefined {
   const path = posix.join(posix.dirname(source.path), specifier).replace(/\.js$/, '.ts');
   return path.startsWith('src/console/') && existsSync(posix.join(root, `${path}x`)) ? `${path}x` : path;
 }
-
-/** The entry point `kvorum/server`. It keeps its published path, although it lies above the gateway. */
-export const serverEntry = 'src/server/index.ts';

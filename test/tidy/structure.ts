@@ -1,7 +1,7 @@
 // Checks across files: no import cycles, and every path that a README or a comment names exists.
 
 import { posix } from 'node:path';
-import { importsOf, serverEntry, target, type Source } from './sources.js';
+import { importsOf, target, type Source } from './sources.js';
 
 /** A text file that is not source code, such as a README. */
 export interface Page {
@@ -31,7 +31,7 @@ export function checkImportCycles(sources: readonly Source[]): string[] {
 export function checkDirectoryCycles(sources: readonly Source[]): string[] {
   const nextOf = new Map<string, Set<string>>();
   const examples = new Map<string, string>();
-  for (const source of sources.filter(({ path }) => path.startsWith('src/') && path !== serverEntry)) {
+  for (const source of sources.filter(({ path }) => path.startsWith('src/'))) {
     for (const { specifier } of importsOf(source)) {
       const imported = target(source, specifier);
       const siblings = imported === undefined ? undefined : siblingsOf(source.path, imported);

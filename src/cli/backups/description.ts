@@ -2,7 +2,7 @@
 
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
 /** What has been read from a backup file. */

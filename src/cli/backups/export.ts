@@ -1,8 +1,8 @@
 // `kvorum export`: writes keys and values as JSON lines, which users can read, edit and import.
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
-import { jsonOf } from '../terminal/escapes.js';
-import { bytesToJson, requireCompleteOutput, printMessage, writeData } from '../terminal/output.js';
+import { jsonOf, bytesToJson } from '../../base/escapes.js';
+import { requireCompleteOutput, printMessage, writeData } from '../terminal/output.js';
 import { AtomicFile } from './atomic-file.js';
 
 export interface ExportOptions {

@@ -5,12 +5,12 @@
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
-import { escapeKey } from '../terminal/escapes.js';
+import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { LineError, parseEntryLine, type EntryLine } from './entry-lines.js';
-import { raiseOrWarn } from './raise-revision.js';
+import { raiseOrWarn } from '../../mirror/raise-revision.js';
 import { linesOf } from './text-lines.js';
 
 export interface ImportOptions {

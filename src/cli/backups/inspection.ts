@@ -9,7 +9,8 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
-import { ranked, rankingLines } from './ranking.js';
+import { rankingLines } from './ranking.js';
+import { ranked } from '../../backup/ranking.js';
 import { backupToJson, metadataLines, salvageWarning, type ReadBackup } from './description.js';
 
 export interface InspectFlags {

@@ -1,27 +1,8 @@
-// Ranks backups of one cluster by their last log entry, as Raft compares candidates in an election. After the
-// loss of a majority, the highest-ranked backup is the one to restore.
+// Formats a ranking of backups for the terminal.
 
-import type { BackupHeader } from '../../client/index.js';
+import { compareBackups } from '../../backup/ranking.js';
 import { fitColumns, outputWidth } from '../terminal/output.js';
 import { clusterOf, dateOf, type ReadBackup } from './description.js';
-
-/** Groups backups by cluster, the most up-to-date first. Backups of different clusters are not comparable. */
-export function ranked<Backup extends Pick<ReadBackup, 'header'>>(backups: readonly Backup[]): Backup[][] {
-  const byCluster = new Map<string, Backup[]>();
-  for (const backup of backups) {
-    const { clusterId } = backup.header;
-    byCluster.set(clusterId, [...(byCluster.get(clusterId) ?? []), backup]);
-  }
-  return [...byCluster.values()].map((ofOne) => ofOne.sort((a, b) => compare(b.header, a.header)));
-}
-
-/** Positive if `a` is more up to date than `b`. A salvaged backup ranks below every complete one. */
-function compare(a: BackupHeader, b: BackupHeader): number {
-  const completeness = Number(a.salvage === undefined) - Number(b.salvage === undefined);
-  return (
-    completeness || a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly)
-  );
-}
 
 /** Formats the ranking of two or more backups. */
 export function rankingLines(clusters: readonly (readonly ReadBackup[])[]): string[] {
@@ -49,7 +30,7 @@ function verdictLines(backups: readonly ReadBackup[]): string[] {
   if (best === undefined || next === undefined) return [];
   const { term, index, revision, commitIndex } = best.header;
   const end = `log index ${index}, term ${term}, revision ${revision}`;
-  const equal = backups.filter(({ header }) => compare(header, best.header) === 0);
+  const equal = backups.filter(({ header }) => compareBackups(header, best.header) === 0);
   const names = equal.map(({ file }) => file).join(', ');
   const fact = equal.length > 1 ? `${names} are equally up to date` : `${names} is the most up to date`;
   const lines = [`${fact} (${end}).`];

@@ -5,7 +5,7 @@ import { realpath } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { openSalvagedBackup } from '../../server/backup/salvage.js';
 import type { SalvageFinding } from '../../server/backup/salvage-report.js';
-import { jsonOf, visible } from '../terminal/escapes.js';
+import { jsonOf, visible } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeLine } from '../terminal/output.js';
 import { salvageWarning } from './description.js';

@@ -9,7 +9,7 @@ import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupDecoder } from '../../backup/decoder.js';
 import { BackupCompressor } from '../../backup/compressor.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
-import { jsonOf } from '../terminal/escapes.js';
+import { jsonOf } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { formatBytes, printMessage, writeData, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';

@@ -2,7 +2,7 @@
 
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { benchKey } from './keys.js';
-import type { LocalCluster } from '../local-cluster.js';
+import type { LocalCluster } from '../../local/local-cluster.js';
 
 export interface FailoverOptions {
   /** Number of closed-loop writers, at least 1. */

@@ -3,9 +3,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts, LocalCluster } from '../local-cluster.js';
+import { freePorts, LocalCluster } from '../../local/local-cluster.js';
+import { localCertificates } from '../certificates/local.js';
 import { exitCodes } from '../terminal/exit-codes.js';
-import { readableLogLine } from '../terminal/log-lines.js';
+import { readableLogLine } from '../../local/log-lines.js';
 import { printMessage } from '../terminal/output.js';
 import type { BenchOperation } from './load.js';
 
@@ -33,7 +34,7 @@ export async function startTemporaryCluster(options: TemporaryClusterOptions): P
   const cluster = new LocalCluster({
     directory,
     ports: await freePorts(options.nodes),
-    tls: options.tls,
+    certificates: options.tls === true ? localCertificates : undefined,
     config: { leaderLease: options.ops.includes('lease') },
     logLevel: options.failover ? 'error' : 'warn',
     onLine: (nodeId, line) => printMessage(`${nodeId}: ${readableLogLine(line)}`),

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { commonFiles, defaultCertDirectory, identityFiles } from '../../certificates/file-names.js';
+import type { LocalCertificates } from '../../local/local-cluster.js';
 import { initCa } from './ca.js';
 import { issueCertificates } from './issue.js';
 
@@ -11,15 +12,6 @@ const cluster = 'local';
 /** The name of the client user. */
 const user = 'me';
 const days = 365;
-
-export interface LocalCertificates {
-  /** The TLS settings for the cluster file. */
-  readonly config: Readonly<Record<string, unknown>>;
-  /** The files with which a client connects. */
-  readonly client: { readonly ca: string; readonly cert: string; readonly key: string };
-  /** The same files as environment variables, for commands and joining nodes. */
-  readonly environment: Readonly<Record<string, string>>;
-}
 
 /**
  * Returns the certificates in a cluster's directory. Creates any that are missing, since the first start may

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import type { Term } from '../../client/index.js';
 import { Supervisor } from '../children/supervisor.js';
-import { escapeKey } from '../terminal/escapes.js';
+import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { guardText } from '../terminal/guard.js';
 import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js';

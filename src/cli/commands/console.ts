@@ -6,7 +6,7 @@ import { Interruption, untilAborted } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
-import { readWholeStatus } from './status.js';
+import { readWholeStatus } from '../whole-status.js';
 
 interface ConsoleFlags extends ClientFlags {
   readonly port?: number;

@@ -4,7 +4,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { DevCommand, DevReport } from '../../gateway/console/dev-link.js';
 import type { Fault, FaultControls } from '../../gateway/console/local-server.js';
-import type { LocalCluster } from '../local-cluster.js';
+import type { LocalCluster } from '../../local/local-cluster.js';
 
 /** `waiting`: the node runs, but knows no leader. */
 type Role = 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';

@@ -2,7 +2,7 @@
 // caught up, and when the majority is lost.
 
 import { KvorumError, type ClusterStatus, type KvorumClient } from '../../client/index.js';
-import type { LocalCluster } from '../local-cluster.js';
+import type { LocalCluster } from '../../local/local-cluster.js';
 
 const pollMs = 50;
 const callTimeoutMs = 1_000;

@@ -8,16 +8,18 @@ import { connect, type KvorumClient } from '../../client/index.js';
 import type { DevReport } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
 import { membersMax } from '../../server/config/members.js';
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
-import { LocalCluster, savedPorts, savedTls, takenPort, type NodeExit } from '../local-cluster.js';
-import { readableLogLine } from '../terminal/log-lines.js';
+import { LocalCluster, takenPort, type NodeExit } from '../../local/local-cluster.js';
+import { localCertificates } from '../certificates/local.js';
+import { savedPorts, savedTls } from './dev-directory.js';
+import { readableLogLine } from '../../local/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
 import { paint, printMessage, writeLine } from '../terminal/output.js';
-import { commandPath, shortPath } from '../terminal/paths.js';
+import { commandPath, shortPath } from '../../local/paths.js';
 import { Progress } from '../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
 import { DevMonitor, secondsSince, toleranceOf } from './dev-monitor.js';
@@ -130,7 +132,7 @@ class DevSession {
     this.cluster = new LocalCluster({
       directory,
       ports,
-      tls,
+      certificates: tls ? localCertificates : undefined,
       onLine: (nodeId, line) => this.onLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
       onStart: (nodeId) => this.faults.started(nodeId),

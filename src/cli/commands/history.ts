@@ -2,7 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Change, Difference, Entry } from '../../client/index.js';
-import { escapeBytes, escapeKey, parseKey } from '../terminal/escapes.js';
+import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
 import {
   addClientFlags,
   integerParser,

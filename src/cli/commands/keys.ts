@@ -3,7 +3,7 @@
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
-import { decodeText, escapeBytes, escapeKey, parseKey, visibleLines } from '../terminal/escapes.js';
+import { decodeText, escapeBytes, escapeKey, parseKey, visibleLines } from '../../base/escapes.js';
 import { Finding, UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,

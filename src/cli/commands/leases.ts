@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { KvorumClient } from '../../client/index.js';
-import { escapeKey } from '../terminal/escapes.js';
+import { escapeKey } from '../../base/escapes.js';
 import { interruptible } from '../terminal/interruption.js';
 import {
   addClientFlags,

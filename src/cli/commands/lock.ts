@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { aliasedOption } from '../terminal/aliased-option.js';
-import { escapeBytes } from '../terminal/escapes.js';
+import { escapeBytes } from '../../base/escapes.js';
 import { ChildExitError, Finding, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
 import { untilAborted, interruptible } from '../terminal/interruption.js';

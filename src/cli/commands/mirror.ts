@@ -4,9 +4,9 @@
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
-import { accessWarning } from '../mirror/access-warning.js';
-import type * as MirrorModule from '../mirror/mirror.js';
-import { systemEnv } from '../mirror/system-env.js';
+import { accessWarning } from '../../mirror/access-warning.js';
+import type * as MirrorModule from '../../mirror/mirror.js';
+import { systemEnv } from '../../mirror/system-env.js';
 import { clusterNamed } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { interruptible } from '../terminal/interruption.js';
@@ -72,7 +72,7 @@ export function addMirrorCommand(program: Command): void {
 }
 
 async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
-  const { Mirror }: typeof MirrorModule = await import('../mirror/mirror.js');
+  const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
   const [range, targetFlags] = [rangeOf(flags), targetOf(flags)];
   const { overwrite = false, switchOver = false } = flags;
   const reached = { source: false };
@@ -100,7 +100,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 }
 
 async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
-  const takeOverModule = await import('../mirror/take-over.js');
+  const takeOverModule = await import('../../mirror/take-over.js');
   const { record, warnings } = await withClient(targetOf(flags), (target) =>
     takeOverModule.takeOver(target, signal),
   );

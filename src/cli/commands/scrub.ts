@@ -5,12 +5,12 @@ import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type NodeReport } from '../../client/index.js';
 import { memberNamed } from '../../client/members/names.js';
 import { scrubMethod } from '../../client/scrub.js';
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { Finding, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
-import { readWholeStatus } from './status.js';
+import { readWholeStatus } from '../whole-status.js';
 
 interface ScrubFlags extends ClientFlags {
   readonly node?: string;

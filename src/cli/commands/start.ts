@@ -3,14 +3,14 @@
 import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
-import type { startServer as StartServer } from '../../gateway/start.js';
+import type { startServer as StartServer } from '../../embedded/start.js';
 import type { BackupFile } from '../../server/backup/file.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
 import { endProcess, printMessage } from '../terminal/output.js';
@@ -291,7 +291,7 @@ async function loadServer(devOrigin: string | undefined): Promise<{ startServer:
   await import('../../server/node.js');
   await import('../../server/server.js');
   await import('../../gateway/gateway.js');
-  const server = await import('../../gateway/start.js');
+  const server = await import('../../embedded/start.js');
   if (devOrigin === undefined) return server;
   if (process.send === undefined) throw new UsageError('--dev-origin is only for the nodes of kvorum dev');
   const { devExtension } = await import('../../gateway/console/dev-link.js');

@@ -1,12 +1,13 @@
 // `kvorum status`: shows the state that each node reports, and whether the cluster can serve requests.
 
 import type { Command } from 'commander';
-import type { ClusterStatus, KvorumClient, NodeReport } from '../../client/index.js';
+import type { ClusterStatus, NodeReport } from '../../client/index.js';
 import { statusToJson } from '../../client/json.js';
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { Finding } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
+import { readWholeStatus } from '../whole-status.js';
 
 export function addStatusCommand(program: Command): void {
   addClientFlags(program.command('status'))
@@ -18,16 +19,6 @@ export function addStatusCommand(program: Command): void {
       const finding = findingOf(status);
       if (finding !== undefined) throw finding;
     });
-}
-
-/**
- * The status of every member. The client learns the membership from the first round of responses, so a second
- * round is needed to include all members.
- */
-export async function readWholeStatus(client: KvorumClient, timeoutMs: number): Promise<ClusterStatus> {
-  const first = await client.status({ timeoutMs });
-  if (!first.nodes.some((node) => node.reachable)) return first;
-  return client.status({ timeoutMs });
 }
 
 /** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
 import type { TransactionOutcome } from '../../client/index.js';
 import { outcomeToJson } from '../../client/json.js';
-import { escapeBytes, escapeKey } from '../terminal/escapes.js';
+import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { addClientFlags, readStdin, withClient, type ClientFlags } from '../terminal/options.js';

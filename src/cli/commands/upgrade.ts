@@ -7,7 +7,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { ask } from '../terminal/prompt.js';
-import { readWholeStatus } from './status.js';
+import { readWholeStatus } from '../whole-status.js';
 
 interface UpgradeFlags extends ClientFlags {
   readonly yes?: boolean;

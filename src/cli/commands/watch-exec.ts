@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
 import type { Supervisor } from '../children/supervisor.js';
-import { decodeText, escapeKey, jsonOf } from '../terminal/escapes.js';
+import { decodeText, escapeKey, jsonOf } from '../../base/escapes.js';
 import { exitCodes, Finding } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';
 

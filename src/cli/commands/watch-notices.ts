@@ -2,7 +2,7 @@
 // JSON.
 
 import type { WatchBatch, WatchEvent } from '../../client/index.js';
-import { escapeBytes, escapeKey } from '../terminal/escapes.js';
+import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { absentToJson, entryToJson } from '../terminal/output.js';
 import { valueOf } from './history.js';
 

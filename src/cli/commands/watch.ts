@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
 import { Supervisor } from '../children/supervisor.js';
-import { jsonOf, parseKey } from '../terminal/escapes.js';
+import { jsonOf, parseKey } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,

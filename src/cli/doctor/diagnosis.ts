@@ -1,7 +1,7 @@
 // Runs every check of `kvorum doctor` on the data collected from the cluster (an `Observation`), and formats
 // the outcome. The `Diagnosis` is also the JSON output.
 
-import { visible } from '../terminal/escapes.js';
+import { visible } from '../../base/escapes.js';
 import { paint, type Color } from '../terminal/output.js';
 import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
 import { checkCertificates, checkClocks, checkRoundTrips } from './network-checks.js';

@@ -4,7 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
-import { readWholeStatus } from '../commands/status.js';
+import { readWholeStatus } from '../whole-status.js';
 import { clockOffsetOf, type ClockOffset, type DateSample } from './clock-offset.js';
 import { NodeHttp, type HttpOptions } from './node-http.js';
 import { Samples } from './samples.js';

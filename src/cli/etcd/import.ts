@@ -12,8 +12,8 @@ import {
   type ImportOptions,
   type NumberedLine,
 } from '../backups/import.js';
-import { raiseOrWarn } from '../backups/raise-revision.js';
-import { escapeKey } from '../terminal/escapes.js';
+import { raiseOrWarn } from '../../mirror/raise-revision.js';
+import { escapeKey } from '../../base/escapes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import type { EtcdSource } from './source.js';

@@ -3,7 +3,7 @@
 
 import { CommanderError, InvalidArgumentError } from 'commander';
 import { ConflictError, KvorumError } from '../../client/index.js';
-import { escapeBytes, jsonOf, visible, visibleLines } from './escapes.js';
+import { escapeBytes, jsonOf, visible, visibleLines } from '../../base/escapes.js';
 import {
   ChildExitError,
   exitCodeOf,

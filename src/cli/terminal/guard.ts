@@ -4,7 +4,7 @@
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { Guard } from '../../client/index.js';
-import { decodeText, escapeKey, parseKey } from './escapes.js';
+import { decodeText, escapeKey, parseKey } from '../../base/escapes.js';
 
 export interface GuardFlags {
   readonly guard?: Guard;

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
 import { KvorumError } from '../../client/index.js';
-import { decodeText, sanitize, jsonOf, visible } from './escapes.js';
+import { bytesToJson, sanitize, jsonOf, visible } from '../../base/escapes.js';
 
 /** One stored key as commands print it. */
 export interface PrintableEntry {
@@ -34,12 +34,6 @@ export function entryToJson(entry: PrintableEntry, keysOnly = false): Record<str
 export function absentToJson(key: Uint8Array): Record<string, unknown> {
   const none = { value: null, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 };
   return { ...bytesToJson('key', key), ...none };
-}
-
-/** A field `name` with the text, or `<name>Base64` if the bytes are not UTF-8. */
-export function bytesToJson(name: string, bytes: Uint8Array): Record<string, string> {
-  const text = decodeText(bytes);
-  return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
 }
 
 let isCompleteOutputRequired = false;

@@ -1,7 +1,7 @@
 // A progress indicator on stderr. On a terminal it is redrawn in place. Elsewhere it prints one line per
 // minute, to keep long logs readable.
 
-import { visible } from './escapes.js';
+import { visible } from '../../base/escapes.js';
 import { printMessage } from './output.js';
 
 const redrawMs = 100;

@@ -1,6 +1,6 @@
-// `Caller` represents the sender of a request, independent of its protocol. `websocket.ts` creates callers for
-// WebSocket connections, and other listeners create their own. There is one caller per connection, not per
-// request: requests are identified by an id passed alongside it.
+// `Caller` represents the sender of a request, independent of its protocol. `client-connections.ts` creates
+// callers for WebSocket connections, and other listeners create their own. There is one caller per connection,
+// not per request: requests are identified by an id passed alongside it.
 
 import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

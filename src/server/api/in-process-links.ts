@@ -4,7 +4,7 @@
 import { linkBacklogBytes, type LinkId, type Origin, type Timers } from '../../base/env.js';
 import type { Contain } from '../error-boundary.js';
 import type { Principal } from './caller.js';
-import type { ClientLinks, Clients } from './websocket.js';
+import type { ClientLinks, Clients } from './client-connections.js';
 
 /** The client's end of a link. It is called outside the node, in a later tick. */
 export interface InProcessClient {

@@ -30,7 +30,7 @@ import {
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Contain } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
-import type { Clients } from '../api/websocket.js';
+import type { Clients } from '../api/client-connections.js';
 import { Bootstrapper, type BootstrapStep } from './bootstrap.js';
 import { bootstrapFrame, memberIdentity, serverHelloOf, emptyIdentity } from './hello.js';
 import type { MembersAt } from '../cluster/cluster-record.js';

@@ -10,7 +10,7 @@ import type { ServerNode } from '../node.js';
 import { quotaLevelOf } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from './follower-lag.js';
-import type { CertificateReloader } from './cert-reloader.js';
+import type { CertificateReloader } from '../tls/cert-reloader.js';
 
 /** The objects that metrics are read from. */
 export interface MetricSource {

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LogDivergence } from '../../raft/io.js';
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex } from '../../raft/types.js';
-import type { HashDifference } from './hash-comparison.js';
+import type { HashDifference } from '../events.js';
 
 /**
  * The kind of divergence, in `details`. A wrong `state` or a rolled-back `log` can be replaced from other

@@ -15,6 +15,7 @@
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { StateHashFrame } from '../../wire/peers/frames.js';
+import type { HashDifference } from '../events.js';
 
 export interface HashComparisonHost {
   readonly nodeId: NodeId;
@@ -35,12 +36,6 @@ export interface HashComparisonHost {
   agree(index: LogIndex): void;
   /** Called once, when this member differs from an agreeing majority. */
   diverged(difference: HashDifference): void;
-}
-
-/** Each member's hash at `index`. */
-export interface HashDifference {
-  readonly index: LogIndex;
-  readonly hashes: readonly (readonly [nodeId: NodeId, hash: string])[];
 }
 
 const roundEveryMs = 1_000;

@@ -1,6 +1,6 @@
 // Starts a one-node kvorum cluster in this process, which stops when the test ends.
 
-import { parseClusterConfig, startServer } from '../../../../src/server/index.js';
+import { parseClusterConfig, startServer } from '../../../../src/embedded/index.js';
 import { onCleanup, temporaryDirectory } from '../../../e2e/processes.js';
 import { freePorts } from '../../../ports.js';
 import { until } from '../../../waiting.js';

@@ -1,0 +1,145 @@
+// Membership churn for chaos runs: removes a node with its data, then joins it again as a new member with the
+// flags that an operator would use. It retries until the node is a voter or the run stops, so that a run ends
+// with as many voters as it started with.
+
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { pause } from '../clock.js';
+import type { ChaosNode, Departure } from '../control.js';
+import { reloadingTls } from '../credentials.js';
+import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../../client/index.js';
+import { makeJoinToken, localMemberAt } from '../../server/local-data-dir.js';
+
+export interface MemberChurnOptions {
+  readonly nodes: readonly ChaosNode[];
+  readonly tls: TlsOptions | undefined;
+  /** The address that a joining node advertises. */
+  addressOf(nodeId: string): string;
+  /** Starts its process, if it is down. */
+  start(nodeId: string): void;
+  /** Resolves when the process has exited. */
+  kill(nodeId: string): Promise<void>;
+}
+
+/** Delay between polls and retries. */
+const retryMs = 200;
+const callTimeoutMs = 5_000;
+
+/** Deletes a stopped node's data directory, and the synced offsets that it recorded for disk faults. */
+export function removeData({ dataDirectory, chaosFolder }: ChaosNode): void {
+  rmSync(dataDirectory, { recursive: true, force: true, maxRetries: 5 });
+  for (const name of readdirSync(chaosFolder)) {
+    if (name.endsWith('.note')) rmSync(join(chaosFolder, name));
+  }
+}
+
+export class MemberChurn {
+  private readonly options: MemberChurnOptions;
+  /** Aborted and replaced when the cluster that the nodes were joining is destroyed. */
+  private ending = new AbortController();
+  private readonly leaving = new Set<string>();
+  /** The nodes that are not voters yet, each with the member that it replaces, if any. */
+  private readonly joining = new Map<string, string | undefined>();
+  private client: Promise<KvorumClient> | undefined;
+
+  constructor(options: MemberChurnOptions) {
+    this.options = options;
+  }
+
+  /** The flags that make a node join. Empty once the node belongs to a cluster. */
+  flagsOf(nodeId: string): string[] {
+    const { nodes, addressOf } = this.options;
+    if (!this.joining.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
+    const replaces = this.joining.get(nodeId);
+    const others = nodes.filter(({ id }) => id !== nodeId);
+    const member = others.find(({ id }) => this.memberId(id) !== undefined);
+    if (member === undefined) return [];
+    return [
+      ...['--join', others.map(({ address }) => address).join()],
+      ...['--token', makeJoinToken(member.dataDirectory), '--address', addressOf(nodeId)],
+      ...(replaces === undefined ? [] : ['--replace', replaces]),
+    ];
+  }
+
+  /** Whether the node may exit on its own: it was removed, or its join failed. */
+  mayExit(nodeId: string): boolean {
+    return this.leaving.has(nodeId) || (this.joining.has(nodeId) && this.memberId(nodeId) === undefined);
+  }
+
+  /** The nodes that are not voters yet. */
+  get withoutVote(): string[] {
+    return [...this.joining.keys()];
+  }
+
+  /** Resolves when the node is down and its data is deleted. */
+  async takeAway(nodeId: string, departure: Departure): Promise<void> {
+    const { kill } = this.options;
+    const memberId = this.memberId(nodeId);
+    if (departure === 'removed' && memberId !== undefined) {
+      this.leaving.add(nodeId);
+      await this.until(async (client) => {
+        await client.members.remove(memberId, { timeoutMs: callTimeoutMs });
+        return true;
+      });
+    }
+    await kill(nodeId);
+    this.joining.set(nodeId, departure === 'removed' ? undefined : memberId);
+    this.leaving.delete(nodeId);
+    removeData(this.nodeOf(nodeId));
+  }
+
+  /** Starts the node if it is down, and resolves when it is a voter. */
+  async join(nodeId: string): Promise<void> {
+    const { signal } = this.ending;
+    await this.until(async (client) => {
+      // The process may have exited because no member responded to its join.
+      this.options.start(nodeId);
+      const memberId = this.memberId(nodeId);
+      if (memberId === undefined) return false;
+      const members = await client.members.list({ timeoutMs: callTimeoutMs });
+      return members.some(({ id, role }) => id === memberId && role === 'voter');
+    });
+    if (!signal.aborted) this.joining.delete(nodeId);
+  }
+
+  /** Abandons all joins, because their cluster no longer exists. */
+  forget(): void {
+    this.ending.abort();
+    this.ending = new AbortController();
+    this.leaving.clear();
+    this.joining.clear();
+  }
+
+  async stop(): Promise<void> {
+    this.ending.abort();
+    await (await this.client)?.close();
+  }
+
+  /** Retries `attempt` through any cluster fault until it returns true. */
+  private async until(attempt: (client: KvorumClient) => Promise<boolean>): Promise<void> {
+    const { nodes, tls } = this.options;
+    const { signal } = this.ending;
+    const endpoints = nodes.map(({ address }) => address);
+    this.client ??= connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
+    const client = await this.client;
+    while (!signal.aborted) {
+      try {
+        if (await attempt(client)) return;
+      } catch (error) {
+        if (!KvorumError.is(error)) throw error;
+      }
+      await pause(retryMs, signal);
+    }
+  }
+
+  /** The member ID in the node's data directory, or `undefined` if it does not belong to a cluster. */
+  private memberId(nodeId: string): string | undefined {
+    return localMemberAt(this.nodeOf(nodeId).dataDirectory)?.nodeId;
+  }
+
+  private nodeOf(nodeId: string): ChaosNode {
+    const node = this.options.nodes.find(({ id }) => id === nodeId);
+    if (node === undefined) throw new Error(`there is no node ${nodeId}`);
+    return node;
+  }
+}

@@ -1,0 +1,169 @@
+// Mirrors the cluster of a chaos run to a second cluster, as `kvorum mirror` does. It restarts the copy when
+// the mirror cannot resume, and switches over at the end. The clusters must be compared at the same revision,
+// because leases keep expiring after the run.
+
+import { randomUUID } from 'node:crypto';
+import { pause } from '../clock.js';
+import type { MirrorResult, MirrorControl } from '../control.js';
+import { reloadingTls } from '../credentials.js';
+import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } from '../../client/index.js';
+import { freePorts, LocalCluster } from '../../local/local-cluster.js';
+import { isMirrored } from '../../mirror/copy.js';
+import { Mirror } from '../../mirror/mirror.js';
+import { recordKey } from '../../mirror/record.js';
+import { systemEnv } from '../../mirror/system-env.js';
+
+export interface MirroringOptions {
+  /** The directory of the single-node target cluster. */
+  readonly directory: string;
+  /** The source nodes' own addresses, not those of their proxies. */
+  readonly endpoints: readonly string[];
+  readonly tls: TlsOptions | undefined;
+  /** The prefix of the mirrored keys. */
+  readonly prefix: string;
+}
+
+/** Delay before restarting a mirror that has failed. */
+const retryMs = 200;
+/** Timeout of the switch-over. Little is left to copy once writes have stopped. */
+const takeOverMsMax = 60_000;
+/** How long to wait for the mirror to start. After that it keeps trying while the run proceeds. */
+const startMsMax = 60_000;
+
+/** The resources of a started mirror. */
+interface Sides {
+  readonly cluster: LocalCluster;
+  readonly source: KvorumClient;
+  readonly target: KvorumClient;
+}
+
+export class Mirroring implements MirrorControl {
+  private readonly options: MirroringOptions;
+  private readonly ending = new AbortController();
+  private sides: Sides | undefined;
+  private following: Promise<unknown> = Promise.resolve();
+  private mustOverwrite = false;
+  private timesAnew = 0;
+  /** The reason to report if the switch-over does not complete. */
+  private trouble = 'the mirror did not catch up before the timeout';
+
+  constructor(options: MirroringOptions) {
+    this.options = options;
+  }
+
+  /** Call after the source nodes are listening, so that their ports cannot be chosen for the target. */
+  async start(signal: AbortSignal): Promise<void> {
+    const { directory, endpoints, tls } = this.options;
+    const cluster = new LocalCluster({
+      directory,
+      ports: await freePorts(1),
+      onExit: (_nodeId, { expected, lastLines }) => {
+        if (!expected)
+          this.trouble = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
+      },
+    });
+    cluster.startAll();
+    this.sides = {
+      cluster,
+      source: await connect({
+        endpoints: [...endpoints],
+        tls: reloadingTls(tls),
+        endpointsOnly: true,
+        lazy: true,
+      }),
+      target: await connect({ endpoints: cluster.endpoints, lazy: true }),
+    };
+    this.following = this.follow(this.sides, false, this.ending.signal);
+    await untilStarted(this.sides.target, signal);
+  }
+
+  async finish(signal: AbortSignal): Promise<MirrorResult | undefined> {
+    const { sides } = this;
+    if (sides === undefined) return undefined;
+    this.ending.abort();
+    await this.following;
+    const within = AbortSignal.any([signal, AbortSignal.timeout(takeOverMsMax)]);
+    try {
+      const revision = await this.follow(sides, true, within);
+      if (revision !== undefined) return await this.compare(sides, revision, within);
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      this.trouble = error.message;
+    }
+    const { timesAnew, trouble } = this;
+    return signal.aborted ? undefined : { keys: 0, different: [], timesAnew, trouble };
+  }
+
+  async stop(): Promise<void> {
+    this.ending.abort();
+    await this.following;
+    await this.sides?.source.close();
+    await this.sides?.target.close();
+    await this.sides?.cluster.stopAll();
+  }
+
+  /** Compares the target with the source at the switch-over revision. */
+  private async compare(
+    { source, target }: Sides,
+    revision: number,
+    signal: AbortSignal,
+  ): Promise<MirrorResult> {
+    const { prefix } = this.options;
+    const wanted = textsOf(await source.range({ prefix, revision, signal }).all());
+    const found = textsOf(await target.range({ prefix, signal }).all());
+    const keys = new Set([...wanted.keys(), ...found.keys()]);
+    const different = [...keys].filter((key) => wanted.get(key) !== found.get(key));
+    return { keys: wanted.size, different, timesAnew: this.timesAnew };
+  }
+
+  /** Runs the mirror and returns the switch-over revision, or `undefined` if aborted. */
+  private async follow(
+    { source, target }: Sides,
+    switchOver: boolean,
+    signal: AbortSignal,
+  ): Promise<number | undefined> {
+    const range = { prefix: this.options.prefix };
+    while (!signal.aborted) {
+      const [overwrite, writer] = [this.mustOverwrite, randomUUID()];
+      this.mustOverwrite = false;
+      const mirror = new Mirror({
+        ...{ source, target, range, overwrite, switchOver, writer, signal },
+        env: systemEnv,
+      });
+      try {
+        await mirror.run();
+        return mirror.progress()?.revision;
+      } catch (error) {
+        if (!KvorumError.is(error)) throw error;
+        if (!signal.aborted) this.trouble = error.message;
+        // The source compacted the needed history or was restored from a backup: do what --overwrite does.
+        if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
+          this.mustOverwrite = true;
+          this.timesAnew++;
+        }
+      }
+      await pause(retryMs, signal);
+    }
+    return undefined;
+  }
+}
+
+function textsOf(entries: readonly Entry[]): Map<string, string> {
+  return new Map(entries.filter(isMirrored).map((entry) => [entry.keyText, entry.text()]));
+}
+
+/**
+ * Waits for the mirror's first write. Without this wait, the mirror could start after the first faults, or
+ * even after a restore.
+ */
+async function untilStarted(target: KvorumClient, signal: AbortSignal): Promise<void> {
+  const endMs = performance.now() + startMsMax;
+  while (!signal.aborted && performance.now() < endMs) {
+    try {
+      if ((await target.get(recordKey, { signal })) !== undefined) return;
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+    }
+    await pause(retryMs, signal);
+  }
+}

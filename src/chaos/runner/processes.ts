@@ -1,0 +1,308 @@
+// Manages the child processes of a chaos run: nodes, which connect to each other through proxies, and load
+// processes. All exit with this process. It never signals a process that it did not start.
+
+import { spawn } from 'node:child_process';
+import { createWriteStream, mkdirSync, type WriteStream } from 'node:fs';
+import { join } from 'node:path';
+import type {
+  ChaosNode,
+  Departure,
+  LoadExit,
+  LoadProcess,
+  NodeControl,
+  NodeFailure,
+  UnexpectedExit,
+} from '../control.js';
+import { defaultCertDirectory } from '../../certificates/file-names.js';
+import { pause } from '../clock.js';
+import { anyDialer, type Links } from '../links.js';
+import type { LoadReport } from '../load/messages.js';
+import type { NodeEventKind } from '../../server/events.js';
+import { hasOwnGroup, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
+import { logRecord } from '../../local/log-lines.js';
+import { commandPath } from '../../local/paths.js';
+import { MemberChurn, removeData } from './member-churn.js';
+import { Restoration } from './restoration.js';
+
+/** The hidden command that load processes run. */
+export const loadCommandName = 'chaos-load';
+
+/** Polling interval while waiting for all nodes to reload their certificates. */
+const pollMs = 50;
+
+/** Small logs and frequent snapshots, so that a one-minute run reaches states that normally take days. */
+const nodeConfig = {
+  wal: { segmentBytes: 262_144, quotaBytes: 67_108_864 },
+  snapshot: { logEntriesMax: 2_000, logBytesMax: 1_048_576, chunkBytes: 16_384 },
+};
+
+/** The operations of `kvorum cert` that a run with mutual TLS needs. */
+export interface CertificateTools {
+  readonly create: (clusterDirectory: string, nodeIds: readonly string[]) => LocalCertificates;
+  renewAll(certificateDirectory: string): void;
+  /** Takes the next step of a CA rotation. */
+  rotateCa(certificateDirectory: string): void;
+}
+
+export interface ChaosClusterOptions {
+  /** Holds the data of all nodes of this run. */
+  readonly directory: string;
+  /** Where each node's output goes, as `<id>.log`. */
+  readonly logDirectory: string;
+  readonly ports: readonly number[];
+  readonly links: Links;
+  /** Set to use mutual TLS. */
+  readonly certificates: CertificateTools | undefined;
+  onUnexpectedExit(exit: UnexpectedExit): void;
+  /** A node logged that it detected disk corruption. */
+  onCorruptionDetected(nodeId: string): void;
+  /** A node logged a change of leader. */
+  onLeaderChanged(nodeId: string, leaderId: string | undefined, term: number): void;
+  /** A node's output could not be written to its log file. */
+  onLogError(error: Error): void;
+}
+
+export class ChaosProcesses implements NodeControl {
+  readonly nodes: readonly ChaosNode[];
+  private readonly cluster: LocalCluster;
+  private readonly churn: MemberChurn;
+  private readonly restoration: Restoration;
+  private readonly logs = new Map<string, WriteStream>();
+  private readonly loads = new Set<LoadProcess>();
+  private readonly paused = new Set<string>();
+  /** How many times each node has loaded its certificates, at startup or on reload. */
+  private readonly certificateLoads = new Map<string, number>();
+  private isRenewing = false;
+  /** The fatal error that each node's current process has logged, if any. */
+  private readonly failures = new Map<string, NodeFailure>();
+  private readonly options: ChaosClusterOptions;
+
+  /** Writes the nodes' cluster files; starts nothing yet. */
+  constructor(options: ChaosClusterOptions) {
+    this.options = options;
+    const { directory, logDirectory, ports, links, certificates } = options;
+    mkdirSync(logDirectory, { recursive: true, mode: 0o700 });
+    const chaosFolder = (id: string): string => join(directory, `${id}-notes`);
+    this.cluster = new LocalCluster({
+      directory,
+      ports,
+      certificates: certificates?.create,
+      logLevel: 'info',
+      config: nodeConfig,
+      addressSeenBy: (nodeId, other) => links.addressSeenBy(nodeId, other.id),
+      flagsOf: (nodeId) => [
+        ...['--chaos-folder', chaosFolder(nodeId), '--listen', this.addressOf(nodeId)],
+        ...this.churn.flagsOf(nodeId),
+        ...this.restoration.flagsOf(nodeId),
+      ],
+      onLine: (nodeId, line) => {
+        this.log(nodeId, line);
+        this.handleLogLine(nodeId, line);
+      },
+      onExit: (nodeId, { code, signal, expected, lastLines }) => {
+        const how = signal ?? `code ${code}`;
+        this.log(nodeId, `-- ended with ${how}${expected ? '' : ', unexpectedly'}`);
+        const failure = this.failures.get(nodeId);
+        this.failures.delete(nodeId);
+        if (expected || this.churn.mayExit(nodeId)) return;
+        const lastLine = lastLines.at(-1) ?? '';
+        options.onUnexpectedExit({ nodeId, how, lastLine, ...(failure === undefined ? {} : { failure }) });
+      },
+    });
+    for (const { id } of this.cluster.nodes) {
+      const log = createWriteStream(join(logDirectory, `${id}.log`), { flags: 'a' });
+      log.on('error', (error) => options.onLogError(error));
+      this.logs.set(id, log);
+    }
+    this.nodes = this.cluster.nodes.map((node) => ({ ...node, chaosFolder: chaosFolder(node.id) }));
+    for (const node of this.nodes) mkdirSync(node.chaosFolder, { recursive: true, mode: 0o700 });
+    this.churn = new MemberChurn({
+      nodes: this.nodes,
+      tls: this.tls,
+      addressOf: (nodeId) => links.addressSeenBy(anyDialer, nodeId),
+      start: (nodeId) => this.start(nodeId),
+      kill: (nodeId) => this.kill(nodeId),
+    });
+    this.restoration = new Restoration({
+      nodes: this.nodes,
+      tls: this.tls,
+      path: join(directory, 'last.backup'),
+    });
+  }
+
+  private addressOf(nodeId: string): string {
+    return this.nodes.find(({ id }) => id === nodeId)?.address ?? '';
+  }
+
+  /** The TLS files for clients. */
+  get tls(): LocalCluster['tls'] {
+    return this.cluster.tls;
+  }
+
+  start(nodeId: string): void {
+    this.cluster.start(nodeId);
+  }
+
+  async kill(nodeId: string): Promise<void> {
+    await this.cluster.kill(nodeId);
+  }
+
+  async stop(nodeId: string): Promise<void> {
+    await this.cluster.stop(nodeId);
+  }
+
+  signal(nodeId: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
+    if (signal === 'SIGSTOP') this.paused.add(nodeId);
+    else this.paused.delete(nodeId);
+    const pids = [...this.paused].map((id) => this.cluster.pid(id)).filter((pid) => pid !== undefined);
+    for (const load of this.loads) load.send({ kind: 'paused', pids });
+    this.cluster.signal(nodeId, signal);
+  }
+
+  isRunning(nodeId: string): boolean {
+    return this.cluster.isRunning(nodeId);
+  }
+
+  async renewCertificates(
+    rotatesCa: boolean,
+    pauseMs: number,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const { certificates } = this.options;
+    if (certificates === undefined || this.isRenewing) return undefined;
+    this.isRenewing = true;
+    const directory = join(this.cluster.directory, defaultCertDirectory);
+    const steps = rotatesCa ? 3 : 1;
+    try {
+      for (let step = 1; step <= steps; step++) {
+        const before = new Map(this.certificateLoads);
+        if (rotatesCa) certificates.rotateCa(directory);
+        else certificates.renewAll(directory);
+        while (!signal.aborted && !this.haveReloaded(before)) await pause(pollMs, signal);
+        if (signal.aborted) return undefined;
+        if (step < steps) await pause(pauseMs, signal);
+      }
+    } finally {
+      this.isRenewing = false;
+    }
+    return rotatesCa ? 'CA rotated in three steps' : 'all certificates renewed';
+  }
+
+  /**
+   * Whether every running node has reloaded its certificates since `before`. A stopped node loads them at
+   * startup.
+   */
+  private haveReloaded(before: ReadonlyMap<string, number>): boolean {
+    return this.nodes.every(({ id }) => {
+      return !this.cluster.isRunning(id) || (this.certificateLoads.get(id) ?? 0) > (before.get(id) ?? 0);
+    });
+  }
+
+  removeNode(nodeId: string, departure: Departure): Promise<void> {
+    return this.churn.takeAway(nodeId, departure);
+  }
+
+  join(nodeId: string): Promise<void> {
+    return this.churn.join(nodeId);
+  }
+
+  get nonVoters(): string[] {
+    return this.churn.withoutVote;
+  }
+
+  saveBackup(signal: AbortSignal): Promise<number | undefined> {
+    return this.restoration.save(signal);
+  }
+
+  async rescue(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
+    await this.endAll();
+    return this.restoration.saveBest(nodeIds);
+  }
+
+  private async endAll(): Promise<void> {
+    // Cancel the joins first, because they keep restarting their nodes.
+    this.churn.forget();
+    await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
+  }
+
+  async destroyAll(): Promise<void> {
+    await this.endAll();
+    for (const node of this.nodes) removeData(node);
+  }
+
+  async restore(): Promise<void> {
+    this.restoration.begin();
+    await Promise.all(this.nodes.map(({ id }) => this.churn.join(id)));
+  }
+
+  async stopAll(): Promise<void> {
+    await this.churn.stop();
+    await this.cluster.stopAll();
+    await Promise.all([...this.logs.values()].map((log) => new Promise<void>((done) => log.end(done))));
+  }
+
+  killAll(): void {
+    this.cluster.killAll();
+  }
+
+  /** Handles a node's log line by its event kind, never by its message text. */
+  private handleLogLine(nodeId: string, line: string): void {
+    const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
+    if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
+    const isReading =
+      event === ('certificatesRead' satisfies NodeEventKind) ||
+      event === ('nodeStarted' satisfies NodeEventKind);
+    if (isReading) this.certificateLoads.set(nodeId, (this.certificateLoads.get(nodeId) ?? 0) + 1);
+    if (event === ('leaderChanged' satisfies NodeEventKind)) {
+      // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.
+      const leader = typeof leaderId === 'string' ? leaderId.replace(/\..*/, '') : undefined;
+      this.options.onLeaderChanged(nodeId, leader, Number(term));
+    }
+    if (event !== ('nodeFailed' satisfies NodeEventKind)) return;
+    this.failures.set(nodeId, { code: String(code), isOutOfSpace: isOutOfSpace === true });
+  }
+
+  private log(nodeId: string, line: string): void {
+    const log = this.logs.get(nodeId);
+    if (log?.destroyed === false) log.write(`${line}\n`);
+  }
+
+  /** Like `launchLoad`. The load process also resumes paused nodes if this process dies. */
+  launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
+    const load = launchLoad(onReport);
+    this.loads.add(load);
+    return load;
+  }
+}
+
+/** Starts a load process, which exits when its IPC channel closes. */
+export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
+  const child = spawn(process.execPath, [commandPath, loadCommandName], {
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+    detached: hasOwnGroup,
+  });
+  const kill = (): void => void child.kill('SIGKILL');
+  process.on('exit', kill);
+  const ended = new Promise<LoadExit>((resolve) => {
+    const end = (isOrdinary: boolean, how: string): void => {
+      process.off('exit', kill);
+      resolve({ isOrdinary, how });
+    };
+    // The channel may close after the process exits. Wait for it, so that all reports are received first.
+    const channelClosed = new Promise((closed) => child.once('disconnect', closed));
+    child.once('exit', (code, signal) => {
+      void channelClosed.then(() => end(code === 0, signal ?? `code ${code}`));
+    });
+    child.once('error', (error) => {
+      if (child.pid === undefined) end(false, error.message);
+    });
+  });
+  child.on('message', (message) => onReport(message as LoadReport));
+  return {
+    send: (command) => {
+      if (child.connected) child.send(command, () => undefined);
+    },
+    ended,
+    kill,
+  };
+}

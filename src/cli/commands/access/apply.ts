@@ -1,0 +1,98 @@
+// `kvorum access export` and `apply`: the users and roles as one file.
+
+import { readFile, stat } from 'node:fs/promises';
+import { changesBetween, definitionsOf } from '../../../client/access/difference.js';
+import { KvorumError, type AccessTable } from '../../../client/index.js';
+import { AtomicFile } from '../../backups/atomic-file.js';
+import { jsonOf } from '../../../base/escapes.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { readStdin, type ClientFlags } from '../../terminal/options.js';
+import { requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
+import { parseAccessFile, tableToJson, tableToYaml, type AccessFile } from './file.js';
+import { withAccess } from './shared.js';
+
+export interface ApplyFlags extends ClientFlags {
+  readonly dryRun?: boolean;
+}
+
+interface Difference {
+  readonly action: 'add' | 'change' | 'remove';
+  readonly kind: 'user' | 'role';
+  readonly name: string;
+}
+
+const fileBytesMax = 64 * 1_048_576;
+
+export async function runExport(path: string, flags: ClientFlags): Promise<void> {
+  requireCompleteOutput();
+  const table = await withAccess(flags, (access) => access.table());
+  const text = flags.json ? `${jsonOf(tableToJson(table))}\n` : tableToYaml(table);
+  if (path === '-') return writeData(text);
+  const file = await AtomicFile.create(path);
+  try {
+    await file.write(Buffer.from(text));
+    await file.finish();
+  } catch (error) {
+    await file.discard();
+    throw error;
+  }
+}
+
+export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
+  const name = path === '-' ? 'stdin' : path;
+  const file = parseAccessFile(path === '-' ? await readStdin() : await readWhole(path), name);
+  const { dryRun = false } = flags;
+  const { version, changes } = await withAccess(flags, async (access) => {
+    const table = await access.table();
+    const found = differencesOf(table, file);
+    // Check the version only if there are changes. A file that is already applied then causes no conflict, so
+    // the command can be repeated.
+    if (found.length > 0) checkVersion(table, file, name);
+    const { roles, users } = file;
+    const after =
+      dryRun || found.length === 0
+        ? table
+        : await access.replace({ roles, users }, { ifVersion: table.version });
+    return { version: after.version, changes: found };
+  });
+  if (flags.json) return writeJson({ version, dryRun, changes });
+  for (const change of changes) await writeLine(`${change.action} ${change.kind} ${change.name}`);
+  const outcome = changes.length === 0 ? 'no changes' : dryRun ? 'dry run: nothing was changed' : 'applied';
+  await writeLine(`${outcome} (version ${version})`);
+}
+
+async function readWhole(path: string): Promise<Uint8Array> {
+  try {
+    const { size } = await stat(path);
+    if (size > fileBytesMax) throw new Error(`it has ${size} bytes, and the limit is ${fileBytesMax}`);
+    return await readFile(path);
+  } catch (error) {
+    throw new UsageError(`cannot read ${path}: ${(error as Error).message}`);
+  }
+}
+
+function checkVersion({ version }: AccessTable, file: AccessFile, name: string): void {
+  if (file.version === undefined || file.version === version) return;
+  throw new KvorumError(
+    'CONFLICT',
+    `${name} is based on version ${file.version} of the access table, which is at version ${version}; nothing was changed. Export it again, or remove the field version to overwrite the other changes`,
+    { details: { version } },
+  );
+}
+
+function differencesOf(table: AccessTable, { roles, users }: AccessFile): Difference[] {
+  const existing = {
+    user: new Set(table.users.map(({ name }) => name)),
+    role: new Set(table.roles.map(({ name }) => name)),
+  };
+  return changesBetween(definitionsOf(table), definitionsOf({ roles, users })).flatMap(
+    (change): Difference[] => {
+      if (!('name' in change)) return [];
+      const { name } = change;
+      const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';
+      if (change.kind === 'removeRole' || change.kind === 'removeUser')
+        return [{ action: 'remove', kind, name }];
+      return [{ action: existing[kind].has(name) ? 'change' : 'add', kind, name }];
+    },
+  );
+}

@@ -1,0 +1,79 @@
+// `kvorum access explain` and `whoami`: what a user may do, and who the caller is.
+
+import { Argument, type Command } from 'commander';
+import type { AccessQuestion } from '../../../client/index.js';
+import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from '../keys.js';
+import { formatTime } from '../kit/shared.js';
+import { parseKey, visible } from '../../../base/escapes.js';
+import { exitCodes, UsageError } from '../../terminal/exit-codes.js';
+import { addClientFlags, type ClientFlags } from '../../terminal/options.js';
+import { writeJson, writeLine } from '../../terminal/output.js';
+import { describeGrant, grantToJson } from './grants.js';
+import { withAccess } from './shared.js';
+
+type Right = AccessQuestion['right'];
+
+interface ExplainFlags extends ClientFlags, RangeFlags {
+  readonly user?: string;
+}
+
+export function addExplainCommands(access: Command): void {
+  addClientFlags(access.command('whoami'))
+    .description('print your user and roles, and whether access control is on')
+    .action(printIdentity);
+  addRangeFlags(addClientFlags(access.command('explain')))
+    .description('print whether a user has a right, and which grants allow it; exits with 7 if it does not')
+    .addArgument(
+      new Argument('<right>', 'read, write, backup or operate').choices([
+        'read',
+        'write',
+        'backup',
+        'operate',
+      ]),
+    )
+    .argument('[key]', keyHelp, parseKey)
+    .option('--user <name>', 'the user to check (default: you)')
+    .action(explain);
+}
+
+async function printIdentity(flags: ClientFlags): Promise<void> {
+  const identity = await withAccess(flags, (access) => access.whoami());
+  const { isEnabled, principal, user, exists, roles, tokenId, expiresMs } = identity;
+  if (flags.json)
+    return writeJson({
+      ...identity,
+      user: user ?? null,
+      tokenId: tokenId ?? null,
+      expiresMs: expiresMs ?? null,
+    });
+  await writeLine(`user: ${user ?? principal}${exists ? '' : ' (does not exist)'}`);
+  await writeLine(`roles: ${roles.join(', ') || 'none'}`);
+  const expiry = expiresMs === undefined ? '' : `, expires at ${formatTime(expiresMs)}`;
+  if (tokenId !== undefined) await writeLine(`token: ${tokenId}${expiry}`);
+  await writeLine(`access control: ${isEnabled ? 'on' : 'off'}`);
+}
+
+async function explain(right: Right, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
+  const question = { user: flags.user, right, ...keysOf(right, key, flags) };
+  const { isAllowed, reason, roles, grants } = await withAccess(flags, (access) => access.explain(question));
+  if (!isAllowed) process.exitCode = exitCodes.denied;
+  if (flags.json) {
+    const deciding = grants.map((grant) => ({ role: grant.role, ...grantToJson(grant) }));
+    return writeJson({ isAllowed, reason, roles, grants: deciding });
+  }
+  await writeLine(`${isAllowed ? 'allowed' : 'denied'}: ${visible(reason)}`);
+  if (grants.length > 1)
+    for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
+}
+
+function keysOf(right: Right, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
+  const given = [key, rangeOf(flags)].filter((each) => each !== undefined).length;
+  if (right === 'backup' || right === 'operate') {
+    if (given > 0) throw new UsageError(`${right} does not depend on keys; omit the key and the range`);
+    return {};
+  }
+  if (given !== 1) throw new UsageError(`${right} needs either a key, or --prefix, or --start and --end`);
+  const { prefix, start = '', end } = flags;
+  if (key !== undefined) return { key };
+  return prefix === undefined ? { start, end } : { prefix };
+}

@@ -1,0 +1,135 @@
+// The file of `kvorum access export` and `apply`: all users and roles as YAML or JSON, without secrets. A
+// mistake in it must never widen a grant, so an empty or cut-off bound is an error.
+
+import { Document, isAlias, isMap, isNode, isPair, isScalar, isSeq, visit } from 'yaml';
+import { roleOf, userOf, objectOf, listOf, integerOf } from '../../../client/access/arguments.js';
+import { definitionsOf } from '../../../client/access/difference.js';
+import {
+  KvorumError,
+  type AccessDefinitions,
+  type AccessRoleDefinition,
+  type AccessTable,
+  type AccessUserDefinition,
+} from '../../../client/index.js';
+import { quotingAdvice, textAfterHash } from '../../terminal/transaction-yaml.js';
+import { offsetOf, parseYamlFile, valueOf, type Path, type YamlFile } from '../../terminal/yaml-file.js';
+import { boundNames, grantToJson } from './grants.js';
+
+export interface AccessFile extends AccessDefinitions {
+  /** The version of the table that the file was exported from. */
+  readonly version: number | undefined;
+}
+
+const textFields = new Set<unknown>(['name', ...boundNames]);
+
+/** Omits empty fields. */
+export function tableToJson({ version, roles, users }: AccessTable): Record<string, unknown> {
+  return {
+    version,
+    roles: roles.map(({ name, grants, verbs }) =>
+      withoutEmpty({ name, grants: grants.map(grantToJson), verbs }),
+    ),
+    users: users.map(({ name, roles: own, limits }) => withoutEmpty({ name, roles: own, limits })),
+  };
+}
+
+function withoutEmpty(fields: Record<string, string | object>): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => Object.keys(value).length > 0));
+}
+
+/** Each grant, and each list of names, takes one line. */
+export function tableToYaml(table: AccessTable): string {
+  const document = new Document(tableToJson(table), { aliasDuplicateObjects: false });
+  visit(document, {
+    Pair(_key, { key, value }) {
+      if (!isSeq(value)) return;
+      if (value.items.every(isScalar)) value.flow = true;
+      if (isScalar(key) && key.value === 'grants')
+        for (const grant of value.items) if (isMap(grant)) grant.flow = true;
+    },
+  });
+  return document.toString({ lineWidth: 0 });
+}
+
+/** `name` is the file name for error messages. Throws `UsageError`. */
+export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
+  const file = parseYamlFile(bytes, name);
+  keepTextAsWritten(file);
+  const at = <T>(path: Path, read: () => T): T => {
+    try {
+      return read();
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      return file.reject(offsetOf(file.document, path), error.message);
+    }
+  };
+  const given = at([], () =>
+    objectOf(valueOf(file) as Partial<AccessFile>, ['version', 'roles', 'users'], 'the file'),
+  );
+  for (const section of ['roles', 'users'] as const) {
+    if (Array.isArray(given[section])) continue;
+    const message = `the file must have a list of ${section}; to remove them all, write "${section}: []"`;
+    file.reject(offsetOf(file.document, [section]), message);
+  }
+  const roles = listOf(given.roles, 'roles').map((role, index) =>
+    at(['roles', index], () => checkedRole(role)),
+  );
+  const users = listOf(given.users, 'users').map((user, index) =>
+    at(['users', index], () => checkedUser(user)),
+  );
+  at([], () => definitionsOf({ roles, users }));
+  const version = at(['version'], () =>
+    given.version === undefined ? undefined : integerOf(given.version, 'version', 0),
+  );
+  return { version, roles, users };
+}
+
+function checkedRole(given: AccessRoleDefinition): AccessRoleDefinition {
+  const { name, grants, verbs } = objectOf(given, ['name', 'grants', 'verbs'], 'a role');
+  const role = { name, grants: listOf(grants ?? [], 'grants').map(withDecodedBounds), verbs: verbs ?? [] };
+  roleOf(role);
+  return role;
+}
+
+function checkedUser(given: AccessUserDefinition): AccessUserDefinition {
+  const { name, roles, limits } = objectOf(given, ['name', 'roles', 'limits'], 'a user');
+  const user = { name, roles: roles ?? [], limits: limits ?? {} };
+  userOf(user);
+  return user;
+}
+
+/** Replaces a field such as `prefixBase64` with `prefix`. */
+function withDecodedBounds<Grant>(grant: Grant): Grant {
+  if (typeof grant !== 'object' || grant === null || Array.isArray(grant)) return grant;
+  const entries = Object.entries(grant).map(([field, value]: [string, unknown]) => {
+    const bound = boundNames.find((each) => field === `${each}Base64` && !(each in grant));
+    if (bound === undefined) return [field, value];
+    const bytes = Buffer.from(String(value), 'base64');
+    if (bytes.toString('base64') === value) return [bound, bytes];
+    throw new KvorumError('INVALID_ARGUMENT', `${field} must be base64 with padding`);
+  });
+  return Object.fromEntries(entries) as Grant;
+}
+
+/** Keeps names and bounds such as `007` or `true` as text. */
+function keepTextAsWritten({ document, reject }: YamlFile): void {
+  const keep = (given: unknown, field: string, offset: number): void => {
+    const node = isAlias(given) ? given.resolve(document) : given;
+    if (node === null || (isScalar(node) && node.value === null))
+      reject(offset, `${field} is empty, null or only a # comment; ${quotingAdvice}`);
+    if (!isScalar(node)) return;
+    if (node.type === 'PLAIN' && textAfterHash.test(node.comment ?? ''))
+      reject(offset, `${field} would end before the #, which YAML reads as a comment; ${quotingAdvice}`);
+    if (typeof node.value === 'number' || typeof node.value === 'boolean') node.value = node.source;
+  };
+  visit(document, {
+    Pair(_key, { key, value }, ancestors) {
+      if (!isScalar(key)) return;
+      const [field, offset] = [String(key.value), key.range?.[0] ?? 0];
+      if (textFields.has(field.replace(/Base64$/, ''))) keep(value, field, offset);
+      if (field !== 'roles' || !isSeq(value) || !ancestors.some(isPair)) return;
+      for (const role of value.items)
+        keep(role, 'a role', isNode(role) ? (role.range?.[0] ?? offset) : offset);
+    },
+  });
+}

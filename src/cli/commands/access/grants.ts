@@ -1,0 +1,36 @@
+// Prints grants as text and as JSON.
+
+import type { AccessGrant } from '../../../client/index.js';
+import type { BytesLike } from '../../../client/options.js';
+import { decodeText, escapeKey, visible } from '../../../base/escapes.js';
+
+export const boundNames = ['key', 'prefix', 'start', 'end'] as const;
+
+/** A bound that is not printable text is in a field such as `prefixBase64`. Rights that are off are omitted. */
+export function grantToJson(grant: AccessGrant): Record<string, string | boolean> {
+  const json: Record<string, string | boolean> = {};
+  for (const name of boundNames) {
+    const bound = grant[name];
+    if (bound === undefined) continue;
+    const bytes = bytesOf(bound);
+    const text = decodeText(bytes);
+    if (text !== undefined && visible(text) === text) json[name] = text;
+    else json[`${name}Base64`] = bytes.toString('base64');
+  }
+  return { ...json, ...(grant.read ? { read: true } : {}), ...(grant.write ? { write: true } : {}) };
+}
+
+function bytesOf(bound: BytesLike): Buffer {
+  return typeof bound === 'string' ? Buffer.from(bound) : Buffer.from(bound as Uint8Array);
+}
+
+/** Such as `read-write prefix orders/`. */
+export function describeGrant(grant: AccessGrant): string {
+  const right = grant.read && grant.write ? 'read-write' : grant.read ? 'read' : 'write';
+  if (grant.prefix === '') return `${right} all keys`;
+  const bounds = boundNames.flatMap((name) => {
+    const bound = grant[name];
+    return bound === undefined ? [] : [`${name} ${escapeKey(bytesOf(bound)) || '""'}`];
+  });
+  return [right, ...bounds].join(' ');
+}

@@ -1,0 +1,80 @@
+// `kvorum access role`: lists, stores and removes roles.
+
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { AccessGrant, AccessVerb } from '../../../client/index.js';
+import { writeRow } from '../kit/shared.js';
+import { parseKey } from '../../../base/escapes.js';
+import { addClientFlags, wordListParser, type ClientFlags } from '../../terminal/options.js';
+import { describeGrant, grantToJson } from './grants.js';
+import { change, changeCommand, repeatable, withAccess, type ChangeFlags } from './shared.js';
+
+const rights = {
+  read: { read: true },
+  write: { write: true },
+  'read-write': { read: true, write: true },
+} as const;
+
+interface PutFlags extends ChangeFlags {
+  readonly read?: Uint8Array[];
+  readonly write?: Uint8Array[];
+  readonly readWrite?: Uint8Array[];
+  readonly allKeys?: keyof typeof rights;
+  readonly verb?: AccessVerb[];
+}
+
+export function addRoleCommands(access: Command): void {
+  const role = access.command('role').alias('roles').description('list and change roles');
+  addClientFlags(role.command('list'))
+    .description('list roles: name, grants and verbs, separated by tabs')
+    .action(printRoles);
+  const prefixes = repeatable(parsePrefix);
+  changeCommand(role, 'put')
+    .description('create or replace a role; for grants on single keys or ranges, use access apply')
+    .argument('<name>', 'the name of the role')
+    .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
+    .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
+    .option('--read-write <prefix>', 'allow both; repeatable', prefixes)
+    .addOption(
+      new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)),
+    )
+    .option(
+      '--verb <verb>',
+      'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
+      repeatable(wordListParser<AccessVerb>(['backup', 'operate'])),
+    )
+    .action((name: string, flags: PutFlags) => {
+      const definition = { name, grants: grantsOf(flags), verbs: flags.verb };
+      return change(flags, `stored the role ${name}`, (client, options) =>
+        client.putRole(definition, options),
+      );
+    });
+  changeCommand(role, 'remove')
+    .description('remove a role, and revoke it from all users that have it')
+    .argument('<name>', 'the name of the role')
+    .action((name: string, flags: ChangeFlags) =>
+      change(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),
+    );
+}
+
+/** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */
+function parsePrefix(text: string): Uint8Array[] {
+  if (text === '')
+    throw new InvalidArgumentError('It must not be empty. To grant every key, use --all-keys.');
+  return [parseKey(text)];
+}
+
+function grantsOf({ read = [], write = [], readWrite = [], allKeys }: PutFlags): AccessGrant[] {
+  return [
+    ...readWrite.map((prefix) => ({ prefix, ...rights['read-write'] })),
+    ...read.map((prefix) => ({ prefix, ...rights.read })),
+    ...write.map((prefix) => ({ prefix, ...rights.write })),
+    ...(allKeys === undefined ? [] : [{ prefix: '', ...rights[allKeys] }]),
+  ];
+}
+
+async function printRoles(flags: ClientFlags): Promise<void> {
+  for (const { name, grants, verbs } of await withAccess(flags, (access) => access.roles())) {
+    const cells = [name, grants.map(describeGrant).join(', ') || undefined, verbs.join() || undefined];
+    await writeRow(flags, { name, grants: grants.map(grantToJson), verbs }, cells);
+  }
+}

@@ -1,0 +1,40 @@
+// Helpers for the subcommands of `kvorum access`: connecting, applying changes to users and roles, and
+// parsing repeatable options.
+
+import type { Command } from 'commander';
+import type { Access, AccessChangeOptions, AccessVersion } from '../../../client/index.js';
+import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
+import { writeJson, writeLine } from '../../terminal/output.js';
+
+export interface ChangeFlags extends ClientFlags {
+  readonly ifVersion?: number;
+}
+
+export function withAccess<T>(flags: ClientFlags, action: (access: Access) => Promise<T>): Promise<T> {
+  return withClient(flags, ({ access }) => action(access));
+}
+
+/** Adds a subcommand that changes users or roles, or enables or disables access control. */
+export function changeCommand(group: Command, name: string): Command {
+  const help = 'apply only if users and roles are unchanged since this version, as printed by access export';
+  return addClientFlags(group.command(name)).option('--if-version <version>', help, integerParser(0));
+}
+
+/** Makes a change, and prints `done` with the table's new version. */
+export async function change(
+  flags: ChangeFlags,
+  done: string,
+  action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,
+): Promise<void> {
+  const { version } = await withAccess(flags, (access) => action(access, { ifVersion: flags.ifVersion }));
+  await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
+}
+
+/** A parser for an option that may be given several times. */
+export function repeatable<T>(parse: (text: string) => readonly T[]): (text: string, earlier?: T[]) => T[] {
+  return (text, earlier = []) => [...earlier, ...parse(text)];
+}
+
+export function splitList(text: string): string[] {
+  return text.split(',').map((part) => part.trim());
+}

@@ -1,0 +1,85 @@
+// `kvorum access token`, `login` and `logout`. A new token is the only output on stdout, so that a shell can
+// capture it.
+
+import { InvalidArgumentError, type Command } from 'commander';
+import { nameOf } from '../../../client/access/arguments.js';
+import type { NewToken } from '../../../client/index.js';
+import { formatTime, writeRow } from '../kit/shared.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { addClientFlags, millisecondsOf, timeOption, type ClientFlags } from '../../terminal/options.js';
+import { printMessage, requireCompleteOutput, writeJson, writeLine } from '../../terminal/output.js';
+import { readPassword } from './password.js';
+import { withAccess } from './shared.js';
+
+const ttlDaysMax = 36_500;
+
+export function addTokenCommands(access: Command): void {
+  const token = access.command('token').alias('tokens').description('create, list and revoke tokens');
+  addClientFlags(token.command('create'))
+    .description('create a token for a user and print it; it cannot be shown again')
+    .argument('<user>', 'the user that the token authenticates')
+    .addOption(timeOption('--ttl <time>', 'expire after this time instead of never').argParser(parseTokenTtl))
+    .option('--note <text>', 'what the token is for')
+    .action(async (user: string, flags: ClientFlags & { readonly ttl?: number; readonly note?: string }) => {
+      const options = { ttlMs: flags.ttl, note: flags.note };
+      await printToken(flags, await withAccess(flags, (client) => client.createToken(user, options)));
+    });
+  addClientFlags(token.command('list'))
+    .description('list tokens: ID, user, kind, creation time, expiry time and note, separated by tabs')
+    .option('--user <name>', "list only this user's tokens")
+    .action(printTokens);
+  addClientFlags(token.command('revoke'))
+    .description('revoke a token, and close the connections that use it')
+    .argument('<id>', 'the ID of the token: the 16 digits after kvt_')
+    .action(async (id: string, flags: ClientFlags) => {
+      await withAccess(flags, (client) => client.revokeToken(id));
+      await printRevoked(flags, id);
+    });
+  addClientFlags(access.command('login'))
+    .description('exchange a password, from a prompt or stdin, for a token that is valid for one hour')
+    .argument('<user>', 'the name of the user')
+    .action(async (user: string, flags: ClientFlags) => {
+      const password = await readPassword(nameOf(user, 'user'), 'current');
+      // KVORUM_TOKEN may hold the expired token that this login replaces.
+      const guest = { ...flags, tokenVariable: undefined };
+      await printToken(flags, await withAccess(guest, (client) => client.login(user, password)));
+    });
+  addClientFlags(access.command('logout')).description('end the login in KVORUM_TOKEN').action(logOut);
+}
+
+function parseTokenTtl(text: string): number {
+  const ttlMs = millisecondsOf(text);
+  if (ttlMs >= 1_000 && ttlMs <= ttlDaysMax * 86_400_000) return ttlMs;
+  throw new InvalidArgumentError(`It must be a duration from 1s to ${ttlDaysMax}d, for example 12h or 90d.`);
+}
+
+async function printToken(flags: ClientFlags, { token, id, user, expiresMs }: NewToken): Promise<void> {
+  requireCompleteOutput();
+  if (flags.json) return writeJson({ token, id, user, expiresMs: expiresMs ?? null });
+  await writeLine(token);
+  const expiry = expiresMs === undefined ? 'does not expire' : `expires at ${formatTime(expiresMs)}`;
+  printMessage(`the token ${id} of ${user} ${expiry}`);
+}
+
+async function printTokens(flags: ClientFlags & { readonly user?: string }): Promise<void> {
+  for (const token of await withAccess(flags, (access) => access.tokens({ user: flags.user }))) {
+    const { id, user, isLogin, createdMs, expiresMs, note } = token;
+    const times = [formatTime(createdMs), expiresMs === undefined ? undefined : formatTime(expiresMs)];
+    const cells = [id, user, isLogin ? 'login' : 'token', ...times, note || undefined];
+    await writeRow(flags, { ...token, expiresMs: expiresMs ?? null }, cells);
+  }
+}
+
+async function logOut(flags: ClientFlags): Promise<void> {
+  const id = await withAccess(flags, async (access) => {
+    const { tokenId } = await access.whoami();
+    if (tokenId === undefined) throw new UsageError('KVORUM_TOKEN is not set, so there is no login to end');
+    await access.logout(tokenId);
+    return tokenId;
+  });
+  await printRevoked(flags, id);
+}
+
+function printRevoked(flags: ClientFlags, id: string): Promise<void> {
+  return flags.json ? writeJson({ id }) : writeLine(`revoked the token ${id}`);
+}

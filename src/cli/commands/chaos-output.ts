@@ -1,0 +1,200 @@
+// The output directory of `kvorum chaos`. plan.json, history.jsonl, orders.jsonl and faults.jsonl are written
+// during the run, and the verdict and report at its end. The files are always sufficient to check the run
+// with another tool.
+
+import { createWriteStream, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import type { WriteStream } from 'node:fs';
+import { join } from 'node:path';
+import type { FaultRecord } from '../../chaos/faults/injector.js';
+import type { OrderRecord } from '../../chaos/order-check.js';
+import type { ChaosPlan } from '../../chaos/plan.js';
+import { statsOf, type ChaosStats } from '../../chaos/report/stats.js';
+import { renderReport } from '../../chaos/report/report.js';
+import type { ChaosEvidence } from '../../chaos/run.js';
+import type { Check, Verdict } from '../../chaos/verdict.js';
+import type { Coverage } from '../../chaos/coverage.js';
+import {
+  formatCount,
+  formatDuration,
+  formatNumber,
+  formatRunTime,
+  formatPercent,
+} from '../../chaos/format.js';
+import { formatHistory, type HistoryOperation } from '../../sim/history/file.js';
+import { visible } from '../../base/escapes.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { makeDirectory } from '../terminal/directories.js';
+import { paint } from '../terminal/output.js';
+import { shortPath } from '../../local/paths.js';
+
+/** The content of verdict.json, which `--json` also prints. */
+export interface ChaosVerdictFile {
+  readonly verdict: Verdict['result'];
+  readonly words: string;
+  readonly seed: number;
+  readonly nodes: number;
+  readonly report: string;
+  readonly checks: readonly Check[];
+  readonly tested: Coverage;
+  readonly figures: ChaosStats;
+  /** Why the output files are incomplete. Absent if they are complete. */
+  readonly incomplete?: string;
+}
+
+const colors = {
+  holds: 'green',
+  violated: 'red',
+  undecided: 'yellow',
+  interrupted: 'yellow',
+} as const satisfies Record<Verdict['result'], string>;
+
+export class ChaosOutput {
+  readonly path: string;
+  readonly plan: ChaosPlan;
+  private readonly history: WriteStream;
+  private readonly orders: WriteStream;
+  private readonly faults: WriteStream;
+  /** The nodes' data directory, if this run started the nodes. */
+  private readonly dataPath: string;
+  private incompleteBy: string | undefined;
+  private readonly onIncomplete: () => void;
+
+  /**
+   * Creates the directory, by default a new one under .kvorum/chaos. Throws `UsageError` if it is not empty
+   * or cannot be created. `onIncomplete` is called once, at the first write error, such as a full disk.
+   */
+  constructor(path: string | undefined, plan: ChaosPlan, onIncomplete: () => void) {
+    this.path = path ?? defaultPath(plan.seed);
+    this.dataPath = join(this.path, 'data');
+    this.plan = plan;
+    this.onIncomplete = onIncomplete;
+    makeDirectory('--out', this.path);
+    if (readdirSync(this.path).length > 0) {
+      throw new UsageError(`--out ${this.path} is not empty: give a new directory, or empty this one`);
+    }
+    writeFileSync(join(this.path, 'plan.json'), `${JSON.stringify(plan, undefined, 2)}\n`);
+    this.history = createWriteStream(join(this.path, 'history.jsonl'));
+    this.orders = createWriteStream(join(this.path, 'orders.jsonl'));
+    this.faults = createWriteStream(join(this.path, 'faults.jsonl'));
+    for (const stream of this.streams) stream.on('error', (error) => this.cannotWrite(error));
+  }
+
+  private get streams(): WriteStream[] {
+    return [this.history, this.orders, this.faults];
+  }
+
+  /** Why the output files are incomplete, or `undefined` if they are complete. */
+  get incomplete(): string | undefined {
+    return this.incompleteBy;
+  }
+
+  /** Records a failure to write an output file. */
+  cannotWrite(error: Error): void {
+    if (this.incompleteBy !== undefined) return;
+    this.incompleteBy = error.message;
+    this.onIncomplete();
+  }
+
+  addOperations(operations: readonly HistoryOperation[]): void {
+    if (!this.history.destroyed) this.history.write(formatHistory(operations));
+  }
+
+  addOrders(orders: readonly OrderRecord[]): void {
+    if (!this.orders.destroyed)
+      this.orders.write(orders.map((order) => `${JSON.stringify(order)}\n`).join(''));
+  }
+
+  addFault(record: FaultRecord): void {
+    if (!this.faults.destroyed) this.faults.write(`${JSON.stringify(record)}\n`);
+  }
+
+  /**
+   * Writes the verdict and report, and removes the nodes' data if every guarantee held. A write error must
+   * not hide the verdict.
+   */
+  async finish(evidence: ChaosEvidence, verdict: Verdict): Promise<ChaosVerdictFile> {
+    await Promise.all(this.streams.map((stream) => ended(stream)));
+    const report = join(this.path, 'report.html');
+    this.write(report, renderReport(evidence, verdict));
+    const file = (): ChaosVerdictFile => ({
+      verdict: verdict.result,
+      words: verdict.words,
+      seed: this.plan.seed,
+      nodes: this.plan.nodes,
+      report,
+      checks: verdict.checks,
+      tested: verdict.tested,
+      figures: statsOf(evidence),
+      ...(this.incompleteBy === undefined ? {} : { incomplete: this.incompleteBy }),
+    });
+    this.write(join(this.path, 'verdict.json'), `${JSON.stringify(file(), undefined, 2)}\n`);
+    if (verdict.result === 'holds') rmSync(this.dataPath, { recursive: true, force: true, maxRetries: 5 });
+    return file();
+  }
+
+  private write(path: string, text: string): void {
+    try {
+      writeFileSync(path, text);
+    } catch (error) {
+      this.cannotWrite(error as Error);
+    }
+  }
+
+  /** The text summary for stdout. */
+  summary(evidence: ChaosEvidence, verdict: Verdict): string[] {
+    const { tested, checks, result, words: message } = verdict;
+    const isInconclusive = result === 'holds' && !tested.isEnough;
+    const details = [
+      ...checks.map((check) => {
+        return `${check.name}: ${check.result === 'holds' ? '' : `${check.result}: `}${check.words}`;
+      }),
+      ...testedLines(evidence, tested),
+    ];
+    return [
+      paint(isInconclusive ? 'yellow' : colors[result], visible(message)),
+      tested.isEnough ? visible(tested.words) : paint('yellow', visible(tested.words)),
+      ...details.map((line) => `  ${visible(line)}`),
+      `report: ${join(shortPath(this.path), 'report.html')}`,
+      `history: ${join(shortPath(this.path), 'history.jsonl')}, one operation per line`,
+      ...(this.incompleteBy === undefined
+        ? []
+        : [paint('red', `the files in ${shortPath(this.path)} are not complete: ${this.incompleteBy}`)]),
+      ...(existsSync(this.dataPath) ? [`data of the nodes: ${shortPath(this.dataPath)}`] : []),
+    ];
+  }
+}
+
+/** The summary lists at most this many unexplained leader changes. The report lists more. */
+const unexplainedMax = 10;
+
+/** Summarizes the run's coverage and its unexplained events. */
+function testedLines(evidence: ChaosEvidence, tested: Coverage): string[] {
+  const stats = statsOf(evidence);
+  const { ledShare, leaderChanges, nodes } = tested;
+  const at = (ns: number): string => formatRunTime((ns - evidence.loadFromNs) / 1e6);
+  const kinds = (counts: readonly (readonly [string, number])[]): string =>
+    counts.map(([kind, count]) => `${formatNumber(count)} ${kind}`).join(', ') || 'none';
+  const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
+  return [
+    `acknowledged: ${kinds(Object.entries(stats.acknowledgedByKind))}; ${formatCount(stats.conflicts, 'conflict')}, ${formatNumber(stats.unknown)} of unknown outcome, ${formatNumber(stats.carriedOver)} retried across a leader change`,
+    `faults: ${kinds(stats.faultsByKind)}`,
+    `the cluster had a leader ${formatPercent(ledShare)} of the time; longest time without an acknowledged write: ${formatDuration(stats.longestGapMs)}`,
+    `leader changes: ${leaderChanges.length}, not explained by a fault: ${unexplained.length}`,
+    ...unexplained
+      .slice(0, unexplainedMax)
+      .map(({ atNs, from, to, reason }) => `  at ${at(atNs)} from ${from} to ${to}: ${reason}`),
+    ...nodes
+      .filter(({ words: message }) => message !== '')
+      .map(({ id, words: message }) => `${id}: ${message}`),
+  ];
+}
+
+function defaultPath(seed: number): string {
+  const stamp = new Date().toISOString().replace(/[-:]/g, '').replace('T', '-').slice(0, 15);
+  return join('.kvorum', 'chaos', `${stamp}-${seed}`);
+}
+
+/** Also resolves for a failed stream, whose error listener has already reported the failure. */
+function ended(stream: WriteStream): Promise<void> {
+  return new Promise((done) => stream.end(() => done()));
+}

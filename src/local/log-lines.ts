@@ -1,0 +1,39 @@
+// Formats a node's JSON log lines as text, for commands that run nodes in the foreground.
+
+import { visible } from '../base/escapes.js';
+
+const levels = new Map([
+  [10, 'trace'],
+  [20, 'debug'],
+  [30, 'info'],
+  [40, 'warning'],
+  [50, 'error'],
+  [60, 'fatal'],
+]);
+
+const hidden = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'event', 'node', 'nodeId', 'name']);
+
+/** Parses a JSON log line. Returns `undefined` for any other line. */
+export function logRecord(line: string): Readonly<Record<string, unknown>> | undefined {
+  if (!line.startsWith('{')) return undefined;
+  try {
+    return JSON.parse(line) as Record<string, unknown>;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Formats `{"level":40,"msg":"slow disk","ms":80}` as the single line `warning: slow disk (ms 80)`. Other
+ * lines are returned unchanged.
+ */
+export function readableLogLine(line: string): string {
+  const record = logRecord(line);
+  const message = record?.['msg'];
+  if (record === undefined || typeof message !== 'string') return line;
+  const level = levels.get(Number(record['level'])) ?? String(record['level']);
+  const fields = Object.entries(record)
+    .filter(([name]) => !hidden.has(name))
+    .map(([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : String(value)}`);
+  return visible(`${level}: ${message}${fields.length === 0 ? '' : ` (${fields.join(', ')})`}`);
+}

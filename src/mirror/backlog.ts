@@ -1,0 +1,120 @@
+// Buffers the source's changes that are not yet written to the mirror's target. Consecutive revisions are
+// merged into one step that holds the last value of each key, so the mirror keeps up even when writes are
+// slow. A step never contains only part of a revision.
+
+import { copiedValue } from '../client/copied-value.js';
+import type { WatchBatch, WriteStep } from '../client/index.js';
+import { isMirrored } from './copy.js';
+
+export interface BacklogStep {
+  /** The source revision that the target matches after these writes. */
+  readonly revision: number;
+  /** The writes of that revision and of the earlier ones merged with it. */
+  readonly writes: readonly WriteStep[];
+  /** When the oldest of these changes arrived. */
+  readonly arrivedMs: number;
+}
+
+interface SourceRevision {
+  readonly revision: number;
+  readonly arrivedMs: number;
+  readonly writes: { readonly name: string; readonly step: WriteStep }[];
+  bytes: number;
+}
+
+/**
+ * The limits on the writes and bytes of one step. A single revision that exceeds them becomes a step of its
+ * own.
+ */
+const writesMax = 1_000;
+const bytesMax = 262_144;
+/** When the backlog holds more bytes than this, the mirror stops reading from the source (backpressure). */
+const waitingBytesMax = 4 * bytesMax;
+/** Estimated overhead per revision and per key, in addition to key and value bytes. */
+const overheadBytes = 100;
+
+/** Splits writes into pieces that each fit into one transaction. */
+export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
+  const pieces: WriteStep[][] = [];
+  let bytes = Infinity;
+  for (const step of writes) {
+    const stepBytes = Object.values(step).reduce<number>(
+      (sum, field) => sum + (field as Uint8Array).length,
+      0,
+    );
+    if (bytes + stepBytes > bytesMax || pieces.at(-1)?.length === writesMax) {
+      pieces.push([]);
+      bytes = 0;
+    }
+    pieces.at(-1)?.push(step);
+    bytes += stepBytes;
+  }
+  return pieces;
+}
+
+export class Backlog {
+  private revisions: SourceRevision[] = [];
+  /**
+   * The number of revisions that have arrived completely. `revisions` may end with one more that is still
+   * arriving.
+   */
+  private completeCount = 0;
+  private bytes = 0;
+
+  get isEmpty(): boolean {
+    return this.revisions.length === 0;
+  }
+
+  get isFull(): boolean {
+    return this.completeCount > 0 && this.bytes > waitingBytesMax;
+  }
+
+  /** When the oldest buffered change arrived. */
+  get sinceMs(): number | undefined {
+    return this.revisions[0]?.arrivedMs;
+  }
+
+  add({ revision, events, more }: Pick<WatchBatch, 'revision' | 'events' | 'more'>, nowMs: number): void {
+    let last = this.revisions[this.completeCount];
+    if (last === undefined) {
+      last = { revision, arrivedMs: nowMs, writes: [], bytes: overheadBytes };
+      this.bytes += overheadBytes;
+      this.revisions.push(last);
+    }
+    for (const { key, keyText, entry } of events) {
+      // Leased keys are not mirrored, so a put with a lease becomes a delete.
+      const isPut = entry !== undefined && isMirrored(entry);
+      if (!isPut && !isMirrored({ keyText, leaseId: 0 })) continue;
+      const step = isPut ? { put: key, value: copiedValue(entry.value) } : { delete: key };
+      last.writes.push({ name: Buffer.from(key).toString('latin1'), step });
+      const bytes = overheadBytes + key.length + (isPut ? entry.value.length : 0);
+      last.bytes += bytes;
+      this.bytes += bytes;
+    }
+    if (!more) this.completeCount++;
+  }
+
+  /**
+   * Removes and merges the oldest revisions, up to the limits of one step. Returns `undefined` if none is
+   * complete.
+   */
+  take(): BacklogStep | undefined {
+    const [first] = this.revisions;
+    if (this.completeCount === 0 || first === undefined) return undefined;
+    const writes = new Map<string, WriteStep>();
+    let taken = 0;
+    let bytes = 0;
+    for (const next of this.revisions.slice(0, this.completeCount)) {
+      const exceedsLimit = writes.size + next.writes.length > writesMax || bytes + next.bytes > bytesMax;
+      if (taken > 0 && exceedsLimit) break;
+      for (const { name, step } of next.writes) writes.set(name, step);
+      bytes += next.bytes;
+      taken++;
+    }
+    const revision = this.revisions[taken - 1]?.revision ?? first.revision;
+    this.revisions = this.revisions.slice(taken);
+    this.completeCount -= taken;
+    this.bytes -= bytes;
+    return { revision, writes: [...writes.values()], arrivedMs: first.arrivedMs };
+  }
+}

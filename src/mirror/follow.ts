@@ -1,0 +1,123 @@
+// Watches the source after the mirror's initial copy, and replicates each change to the target. One write is
+// in flight at a time, and reading continues meanwhile. If the source has compacted changes that are still
+// needed, the follower fails rather than skip them.
+
+import type { Kvorum, RangeSelection, Watch, WatchStatus } from '../client/index.js';
+import { Backlog, type BacklogStep } from './backlog.js';
+import type { MirrorEnv } from './outages.js';
+
+export interface FollowOptions {
+  readonly source: Kvorum;
+  readonly range: RangeSelection | undefined;
+  /** The source revision that the target already matches. */
+  readonly from: number;
+  /** Stop when the target reaches this revision. `undefined` means never. */
+  readonly until: number | undefined;
+  readonly env: MirrorEnv;
+  readonly signal: AbortSignal;
+  /**
+   * Advances the target to the step's revision. A step without writes updates only the mirror record
+   * (record.ts).
+   */
+  readonly write: (step: BacklogStep) => Promise<void>;
+}
+
+const pollMs = 200;
+/**
+ * While no mirrored key changes, the mirror record is advanced this often. This keeps the recorded revision
+ * within the source's history, which is kept for at least a minute.
+ */
+const idleWriteMs = 10_000;
+
+export class Follower {
+  private readonly options: FollowOptions;
+  private readonly watch: Watch;
+  private readonly backlog = new Backlog();
+  /** Settles when the write in flight ends. Never rejects. */
+  private writing: Promise<void> = Promise.resolve();
+  private isWriting = false;
+  /** The error that stopped further writes. */
+  private failure: unknown;
+  private reached: number;
+  private wroteMs: number;
+  private slowestMs = 0;
+  /** The watch's position at the previous poll. */
+  private previousPosition = 0;
+
+  constructor(options: FollowOptions) {
+    this.options = options;
+    const { source, range, from, signal, env } = options;
+    this.reached = from;
+    this.wroteMs = env.nowMs();
+    this.watch = source.watch({ ...range, startAfter: from, resync: false, signal });
+  }
+
+  /** The newest known source revision, and whether the watch is up to date. */
+  get heard(): WatchStatus {
+    return this.watch.status;
+  }
+
+  /** The longest time from a change's arrival to its write, since the previous call. */
+  takeLagMs(): number {
+    const nowMs = this.options.env.nowMs();
+    const lagMs = Math.max(this.slowestMs, nowMs - (this.backlog.sinceMs ?? nowMs));
+    this.slowestMs = 0;
+    return lagMs;
+  }
+
+  async run(): Promise<void> {
+    const { env } = this.options;
+    const stopPolling = env.every(pollMs, () => this.poll());
+    try {
+      for await (const batch of this.watch) {
+        this.backlog.add(batch, env.nowMs());
+        this.writeNext();
+        while (this.backlog.isFull && this.isWriting) await this.writing;
+      }
+    } finally {
+      stopPolling();
+      // Write the buffered changes, regardless of why the watch ended.
+      while (this.isWriting) await this.writing;
+    }
+    if (this.failure !== undefined) throw this.failure;
+  }
+
+  private writeNext(): void {
+    if (this.isWriting || this.failure !== undefined) return;
+    const step = this.backlog.take();
+    if (step !== undefined) this.write(step);
+  }
+
+  private write(step: BacklogStep): void {
+    const { env, write, until } = this.options;
+    this.isWriting = true;
+    const done = (): void => {
+      this.isWriting = false;
+      this.reached = step.revision;
+      this.wroteMs = env.nowMs();
+      this.slowestMs = Math.max(this.slowestMs, this.wroteMs - step.arrivedMs);
+      if (until !== undefined && this.reached >= until) this.watch.close();
+      this.writeNext();
+    };
+    this.writing = write(step).then(done, (error: unknown) => {
+      this.isWriting = false;
+      this.failure = error;
+      this.watch.close();
+    });
+  }
+
+  /** Advances the mirror record when the source's revision has grown but no mirrored key has changed. */
+  private poll(): void {
+    // Use the position from the previous poll. The current position may include a batch that the watch is
+    // still delivering, and that is not yet in the backlog.
+    const revision = this.previousPosition;
+    const { revision: position = 0, sub } = this.watch.position ?? {};
+    this.previousPosition = sub === undefined ? position : position - 1;
+    const { env, until } = this.options;
+    const isIdle = !this.isWriting && this.backlog.isEmpty && this.failure === undefined;
+    if (!isIdle || revision <= this.reached) return;
+    const nowMs = env.nowMs();
+    const isEnd = until !== undefined && revision >= until;
+    if (isEnd || nowMs - this.wroteMs >= idleWriteMs) this.write({ revision, writes: [], arrivedMs: nowMs });
+  }
+}

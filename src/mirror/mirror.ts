@@ -1,0 +1,264 @@
+// Mirrors one cluster's keys to another: it copies the keys at one revision, then replicates every later
+// change. Progress is stored in the target (record.ts), so a restarted mirror resumes exactly where it
+// stopped. If the target may have missed changes, the mirror fails with an error that says what to do.
+
+import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
+import { takeoverRevision } from './takeover-revision.js';
+import { raiseOrWarn } from './raise-revision.js';
+import { escapeKey } from '../base/escapes.js';
+import { copySteps, isMirrored } from './copy.js';
+import { Follower } from './follow.js';
+import { piecesOf, type BacklogStep } from './backlog.js';
+import { entriesOf, Outages, type MirrorEnv } from './outages.js';
+import {
+  overwriteAdvice,
+  parseRecord,
+  rangeText,
+  recordKey,
+  rejectionOf,
+  releasedError,
+  type MirrorRecord,
+} from './record.js';
+import { MirrorTarget } from './target.js';
+
+export interface MirrorOptions {
+  readonly source: Kvorum;
+  readonly target: Kvorum;
+  /** `undefined` means all keys. */
+  readonly range: RangeSelection | undefined;
+  /** Copy everything again, even if the target has data. */
+  readonly overwrite: boolean;
+  /**
+   * Stop once the target has everything that the source had at the start, and make the target independent.
+   */
+  readonly switchOver: boolean;
+  /** A random ID of this mirror process. */
+  readonly writer: string;
+  readonly env: MirrorEnv;
+  readonly signal: AbortSignal;
+}
+
+export interface MirrorProgress {
+  readonly phase: MirrorRecord['phase'];
+  /** The source revision that is being copied, or that the target matches. */
+  readonly revision: number;
+  /** The target's own revision. */
+  readonly targetRevision: number;
+  /** The newest known revision of the source. */
+  readonly sourceRevision: number;
+  /** Whether `sourceRevision` is up to date. */
+  readonly state: WatchStatus['state'];
+  /** The longest replication delay since the previous report. */
+  readonly lagMs: number;
+  /** Keys written since this process started. */
+  readonly written: number;
+  readonly trouble: string | undefined;
+}
+
+export class Mirror {
+  /** The warning to show if the switch-over could not raise the target's revision. */
+  warning: string | undefined;
+  private readonly options: MirrorOptions;
+  private readonly outages: Outages;
+  private readonly target: MirrorTarget;
+  /** The record as stored in the target. `undefined` until the resume position is known. */
+  private record: MirrorRecord | undefined;
+  private follower: Follower | undefined;
+  private written = 0;
+
+  constructor(options: MirrorOptions) {
+    this.options = options;
+    this.outages = new Outages(options.env);
+    this.target = new MirrorTarget(options.target, this.outages, options.signal);
+  }
+
+  /** `undefined` until the mirror has started. */
+  progress(): MirrorProgress | undefined {
+    const { record, follower, written } = this;
+    if (record === undefined) return undefined;
+    const { phase, revision } = record;
+    const { state, revision: newestKnown } = follower?.heard ?? { state: 'catchingUp', revision };
+    return {
+      ...{
+        phase,
+        revision,
+        targetRevision: this.target.revision,
+        sourceRevision: Math.max(newestKnown, revision),
+      },
+      ...{ state, lagMs: Math.round(follower?.takeLagMs() ?? 0), written, trouble: this.outages.trouble },
+    };
+  }
+
+  /** Runs until an error occurs or the switch-over completes. */
+  async run(): Promise<void> {
+    const { switchOver } = this.options;
+    const record = await this.begin();
+    try {
+      if (record.phase === 'copying') await this.copy(record);
+      await this.follow(switchOver ? await this.newestRevision() : undefined);
+    } catch (error) {
+      throw await this.explained(error);
+    }
+    if (switchOver) await this.switchOver();
+  }
+
+  /**
+   * Makes the target independent. The revision is raised before the mirror record is deleted, because without
+   * the record a repeated command could not know that the raise is still needed.
+   */
+  private async switchOver(): Promise<void> {
+    const { target, signal } = this.options;
+    const revision = takeoverRevision((this.record as MirrorRecord).revision);
+    this.warning = await this.outages.retry('target', () => raiseOrWarn(target, revision, { signal }));
+    await this.target.release();
+  }
+
+  private async begin(): Promise<MirrorRecord> {
+    const { range, overwrite, writer } = this.options;
+    const value = await this.target.read();
+    const found = value && parseRecord(value);
+    if (found?.phase === 'released') throw releasedError(found);
+    const wanted = { source: await this.sourceId(), range: rangeText(range) };
+    if (value !== undefined && !overwrite) {
+      const rejection = rejectionOf(found, wanted);
+      if (rejection !== undefined || found === undefined) throw rejection;
+      await this.expectNoOtherWrites();
+      this.record = { ...found, writer };
+      return this.record;
+    }
+    if (!overwrite) await this.expectEmpty();
+    const revision = await this.newestRevision();
+    const record: MirrorRecord = { ...wanted, phase: 'copying', revision, through: undefined, writer };
+    await this.commit([], record);
+    return record;
+  }
+
+  /** The source's cluster ID. Throws `IDENTITY` if the mirror would follow itself, directly or in a cycle. */
+  private async sourceId(): Promise<string> {
+    const { source, target, signal } = this.options;
+    const entry = await this.outages.retry('source', () => source.get(recordKey, { signal }));
+    const [{ clusterId: sourceId = '' }, { clusterId: targetId = '' }] = [
+      await source.status({ signal }),
+      await target.status({ signal }),
+    ];
+    if (sourceId === targetId) {
+      throw new KvorumError('IDENTITY', `the source and the target are the same cluster, ${sourceId}`);
+    }
+    const ofSource = entry && parseRecord(entry.value);
+    if (ofSource?.source === targetId && ofSource.phase !== 'released') {
+      throw new KvorumError(
+        'IDENTITY',
+        `the source is itself a mirror of the target, which would create a replication loop: end that mirror with --switch-over, or delete the key ${recordKey} of the source`,
+      );
+    }
+    return sourceId;
+  }
+
+  private async expectEmpty(): Promise<void> {
+    const { target, range, signal } = this.options;
+    for await (const entry of entriesOf(this.outages, 'target', target, {
+      ...range,
+      keysOnly: true,
+      signal,
+    })) {
+      if (!isMirrored(entry)) continue;
+      throw new KvorumError(
+        'CONFLICT',
+        `the target is not empty (it contains ${escapeKey(entry.key)}): do not mirror into a cluster that clients write to; ${overwriteAdvice}`,
+      );
+    }
+  }
+
+  /**
+   * Throws `CONFLICT` if a client has written a mirrored key in the target since the mirror stopped. Clients
+   * may have switched to the target meanwhile, and resuming could overwrite their acknowledged writes.
+   */
+  private async expectNoOtherWrites(): Promise<void> {
+    const { target, range, signal } = this.options;
+    const { revision: recordRevision, readRevision: revision } = this.target;
+    if (revision === recordRevision) return;
+    const keys = entriesOf(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
+    for await (const entry of keys) {
+      if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
+      throw new KvorumError(
+        'CONFLICT',
+        `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if clients now use the target, end the mirroring with --switch-over --source-lost; ${overwriteAdvice}`,
+      );
+    }
+  }
+
+  private async newestRevision(): Promise<number> {
+    const { source, signal } = this.options;
+    const request = (): ReturnType<Kvorum['getWithRevision']> =>
+      source.getWithRevision(recordKey, { signal });
+    return (await this.outages.retry('source', request)).revision;
+  }
+
+  private async copy(begun: MirrorRecord): Promise<void> {
+    const { source, target, range, signal } = this.options;
+    const { revision, through: after } = begun;
+    const rest = { ...range, after, signal };
+    // Revision 0 is the empty store, and cannot be read.
+    const wanted = revision === 0 ? [] : entriesOf(this.outages, 'source', source, { ...rest, revision });
+    const found = entriesOf(this.outages, 'target', target, rest);
+    for await (const { writes, through } of copySteps(wanted, found)) {
+      await this.commit(writes, { ...begun, through });
+    }
+    await this.commit([], { ...begun, phase: 'following', through: undefined });
+  }
+
+  private async follow(until: number | undefined): Promise<void> {
+    const { source, range, env, signal } = this.options;
+    const record = this.record as MirrorRecord;
+    if (until !== undefined && record.revision >= until) return;
+    const write = (step: BacklogStep): Promise<void> => this.writeStep(step);
+    this.follower = new Follower({ source, range, from: record.revision, until, env, signal, write });
+    await this.follower.run();
+  }
+
+  /**
+   * Writes a step to the target, in one transaction if it fits and otherwise in pieces. The mirror record
+   * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
+   * whole step again.
+   */
+  private async writeStep({ writes, revision }: BacklogStep): Promise<void> {
+    const before = this.record as MirrorRecord;
+    const isStillPartial = before.partial !== undefined && before.partial > revision;
+    const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
+    try {
+      await this.commit(writes, after);
+    } catch (error) {
+      if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+      const pieces = piecesOf(writes);
+      for (const [at, piece] of pieces.entries()) {
+        // Each piece stores a distinct mirror record, so that a retry can recognize that this piece was
+        // already written.
+        const between = { ...before, partial: revision, writer: `${before.writer}/${at}` };
+        await this.commit(piece, at === pieces.length - 1 ? after : between);
+      }
+    }
+  }
+
+  private async commit(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
+    await this.target.write(writes, record);
+    this.record = record;
+    this.written += writes.length;
+  }
+
+  /**
+   * Explains a `COMPACTED` error: either the source is a different cluster, or the mirror fell too far
+   * behind.
+   */
+  private async explained(error: unknown): Promise<unknown> {
+    const { record, options } = this;
+    if (!KvorumError.is(error, 'COMPACTED') || record === undefined) return error;
+    const { clusterId = record.source } = await options.source.status();
+    const rejection = rejectionOf(record, { ...record, source: clusterId });
+    if (rejection !== undefined) return rejection;
+    return new KvorumError(
+      'COMPACTED',
+      `the source has compacted the changes after revision ${record.revision} (a longer history.keepMs on the source allows longer interruptions); ${overwriteAdvice}`,
+      { cause: error },
+    );
+  }
+}

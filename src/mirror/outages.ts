@@ -1,0 +1,77 @@
+// Retries a mirror's requests while a cluster is unreachable, and records the reason for progress reports.
+// Only permanent errors stop the mirror.
+
+import { KvorumError, type Entry, type Kvorum, type RangeOptions } from '../client/index.js';
+
+export interface MirrorEnv {
+  nowMs(): number;
+  pause(delayMs: number): Promise<unknown>;
+  /** Calls `callback` periodically until the returned function is called. */
+  every(intervalMs: number, callback: () => void): () => void;
+}
+
+/** One of the two clusters. */
+type Side = 'source' | 'target';
+
+/** Delay before a retry. */
+const pauseMs = 500;
+
+export class Outages {
+  /** Which cluster is not responding and why, or `undefined` if both are. */
+  trouble: string | undefined;
+  private readonly env: MirrorEnv;
+
+  constructor(env: MirrorEnv) {
+    this.env = env;
+  }
+
+  /** Waits before a retry, or rethrows the error if it is permanent. */
+  async waitOrThrow(side: Side, error: unknown): Promise<void> {
+    const isTransient =
+      KvorumError.is(error) &&
+      error.code !== 'ABORTED' &&
+      error.code !== 'CLOSED' &&
+      (error.retryable || error.outcome !== 'none');
+    if (!isTransient) throw error;
+    this.trouble = `the ${side} is not responding: ${error.message}`;
+    await this.env.pause(pauseMs);
+  }
+
+  /** Retries `request` until it succeeds or fails permanently. */
+  async retry<T>(side: Side, request: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        const response = await request();
+        this.trouble = undefined;
+        return response;
+      } catch (error) {
+        await this.waitOrThrow(side, error);
+      }
+    }
+  }
+}
+
+/** Iterates over a range, resuming after the last key on a transient failure. */
+export async function* entriesOf(
+  outages: Outages,
+  side: Side,
+  client: Kvorum,
+  range: RangeOptions,
+): AsyncGenerator<Entry, void> {
+  let { after } = range;
+  for (;;) {
+    try {
+      for await (const entry of client.range({ ...range, after })) {
+        yield entry;
+        after = entry.key;
+        outages.trouble = undefined;
+      }
+      return;
+    } catch (error) {
+      // If the caller did not fix a revision, a read whose revision was compacted can continue at the current
+      // revision.
+      const isLate = KvorumError.is(error, 'COMPACTED') && range.revision === undefined;
+      if (!isLate) await outages.waitOrThrow(side, error);
+    }
+  }
+}

@@ -1,0 +1,68 @@
+// Ends mirroring when the source cluster is lost (`--switch-over --source-lost`). The mirror record stays in
+// the target, marked as released. If the source and its mirror process come back later, that mark stops them
+// from writing to the target.
+
+import { KvorumError, type Kvorum } from '../client/index.js';
+import { takeoverRevision } from './takeover-revision.js';
+import { raiseOrWarn } from './raise-revision.js';
+import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
+
+export interface TakeOver {
+  readonly record: MirrorRecord;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * The maximum number of attempts to mark the record as released. An attempt fails if a running mirror changes
+ * the record between the read and the write.
+ */
+const attemptsMax = 100;
+
+/**
+ * Marks the target as released and raises its revision. The call is safe to repeat. Throws `CONFLICT` if the
+ * target is not a mirror or its initial copy is incomplete.
+ */
+export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeOver> {
+  const record = await release(target, signal);
+  const warnings: string[] = [];
+  if (record.partial !== undefined) {
+    warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
+  }
+  const notRaised = await raiseOrWarn(target, record.raiseTo ?? takeoverRevision(record.revision), {
+    signal,
+  });
+  if (notRaised !== undefined) warnings.push(notRaised);
+  return { record, warnings };
+}
+
+async function release(target: Kvorum, signal: AbortSignal): Promise<MirrorRecord> {
+  for (let attempt = 1; attempt <= attemptsMax; attempt++) {
+    const entry = await target.get(recordKey, { signal });
+    const record = entry && parseRecord(entry.value);
+    if (entry === undefined || record === undefined) {
+      throw new KvorumError(
+        'CONFLICT',
+        `the target is not a mirror: it has no mirror record in ${recordKey}`,
+      );
+    }
+    if (record.phase === 'released') return record;
+    if (record.phase === 'copying') {
+      throw new KvorumError(
+        'CONFLICT',
+        `the mirror never finished its first copy, so the target is incomplete: restore a backup, or delete the key ${recordKey} to use the target as it is`,
+      );
+    }
+    const released: MirrorRecord = {
+      ...record,
+      phase: 'released',
+      raiseTo: takeoverRevision(record.revision),
+    };
+    const compare = [{ key: recordKey, modRevision: entry.modRevision }];
+    const success = [{ put: recordKey, value: encodeRecord(released) }];
+    if ((await target.txn({ compare, success }, { signal })).succeeded) return released;
+  }
+  throw new KvorumError(
+    'CONFLICT',
+    'a mirror is still writing to the target, so the source is still reachable: stop that mirror before using --source-lost',
+  );
+}

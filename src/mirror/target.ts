@@ -1,0 +1,71 @@
+// Writes to a mirror's target. Each step is one transaction, which succeeds only if the mirror record is
+// unchanged since this process last read or wrote it. A retried step is therefore applied once, and if two
+// mirrors run concurrently, the one that loses the race stops.
+
+import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../client/index.js';
+import type { Outages } from './outages.js';
+import { encodeRecord, recordKey, type MirrorRecord } from './record.js';
+
+export class MirrorTarget {
+  /** The record's `modRevision` in the target, or 0 if there is no record. */
+  revision = 0;
+  /** The target's own revision at the last `read`. */
+  readRevision = 0;
+  private readonly client: Kvorum;
+  private readonly outages: Outages;
+  private readonly signal: AbortSignal;
+
+  constructor(client: Kvorum, outages: Outages, signal: AbortSignal) {
+    this.client = client;
+    this.outages = outages;
+    this.signal = signal;
+  }
+
+  /** Reads the record. Later writes fail if another client has changed it. */
+  async read(): Promise<Uint8Array | undefined> {
+    const { client, signal } = this;
+    const { entry, revision } = await this.outages.retry('target', () =>
+      client.getWithRevision(recordKey, { signal }),
+    );
+    this.revision = entry?.modRevision ?? 0;
+    this.readRevision = revision;
+    return entry?.value;
+  }
+
+  /** Atomically applies the writes and stores the record. */
+  async write(writes: readonly WriteStep[], record: MirrorRecord): Promise<void> {
+    const value = encodeRecord(record);
+    const done = await this.commit([...writes, { put: recordKey, value }]);
+    if (done.succeeded) {
+      this.revision = done.revision;
+      return;
+    }
+    // An earlier attempt of this step may have succeeded, with its response lost.
+    const entry = await this.current();
+    if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw recordChangedError();
+    this.revision = entry.modRevision;
+  }
+
+  /** Deletes the record, which makes the target an independent cluster. */
+  async release(): Promise<void> {
+    const { succeeded } = await this.commit([{ delete: recordKey }]);
+    if (!succeeded && (await this.current()) !== undefined) throw recordChangedError();
+  }
+
+  private commit(success: readonly WriteStep[]): Promise<TransactionResult> {
+    const { revision: modRevision, signal } = this;
+    const transaction = { compare: [{ key: recordKey, modRevision }], success };
+    return this.outages.retry('target', () => this.client.txn(transaction, { signal }));
+  }
+
+  private current(): ReturnType<Kvorum['get']> {
+    return this.outages.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
+  }
+}
+
+function recordChangedError(): KvorumError {
+  return new KvorumError(
+    'CONFLICT',
+    `another mirror or client has modified the target's mirror record (${recordKey}): this mirror has stopped, and has written nothing since`,
+  );
+}
