@@ -13,7 +13,7 @@ const main = join(dist, 'cli/main.js');
 
 const isPackage = (name) => !name.startsWith('.') && !isAbsolute(name);
 /** A native addon is found relative to its package, so it cannot be inlined. */
-const isBuiltinOrAddon = (name) => /^(node:|level$|msgpackr-extract$)/.test(name);
+const isBuiltinOrAddon = (name) => /^(node:|(classic-)?level$|msgpackr-extract$)/.test(name);
 
 /** `import.meta.url` stays the URL of the module in dist, so that workers, pages and package.json are found. */
 const originalUrls = {

@@ -49,14 +49,14 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   storage: {
     code: ['base'],
     types: ['raft', 'kv'],
-    modules: ['node:child_process', 'node:fs', 'node:path', 'node:zlib', 'level'],
+    modules: ['node:child_process', 'node:fs', 'node:path', 'node:zlib', 'level', 'classic-level'],
   },
   certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
   backup: { code: ['base'], types: ['kv'], files: [storeLimits], modules: ['node:zlib'] },
   legacy: {
     code: ['base', 'kv', 'storage', 'backup'],
     types: ['raft'],
-    modules: ['node:fs', 'node:path', 'level', 'msgpackr'],
+    modules: ['node:fs', 'node:path', 'msgpackr'],
   },
   transport: {
     code: ['base', 'wire', 'certificates'],

@@ -2,11 +2,12 @@
 // the end of the log. They are kept on disk so that memory use stays bounded. Calls must not overlap, because
 // no iterator may be open during a write (google/leveldb#320).
 
-import { Level } from 'level';
 import { decodeVersions, encodeVersions } from '../backup/bodies.js';
 import { asBuffer, fromByteString, type ByteString } from '../base/bytes.js';
 import type { SavedVersion } from '../kv/backup/types.js';
 import { ContentHash, hashHex, hashRecord } from '../kv/state-hash.js';
+import { openDatabase, type Database } from '../storage/leveldb/database.js';
+import { readPage } from '../storage/leveldb/pages.js';
 
 export interface LiveKey {
   readonly revision: number;
@@ -20,7 +21,7 @@ const batchBytes = 4 * 1_048_576;
 const changeBytes = 200;
 
 export class ScratchKeys {
-  private readonly database: Level<Buffer, Buffer>;
+  private readonly database: Database;
   private readonly content = new ContentHash();
   /** The changes that are not written to the database yet. `undefined` marks a deleted key. */
   private readonly pending = new Map<ByteString, LiveKey | undefined>();
@@ -28,14 +29,12 @@ export class ScratchKeys {
   private pendingBytes = 0;
   private versionBatches = 0;
 
-  private constructor(database: Level<Buffer, Buffer>) {
+  private constructor(database: Database) {
     this.database = database;
   }
 
   static async create(directory: string): Promise<ScratchKeys> {
-    const database = new Level<Buffer, Buffer>(directory, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
-    await database.open();
-    return new ScratchKeys(database);
+    return new ScratchKeys(await openDatabase(directory));
   }
 
   get contentHash(): string {
@@ -49,7 +48,7 @@ export class ScratchKeys {
   get(key: ByteString): LiveKey | undefined {
     if (this.pending.has(key)) return this.pending.get(key);
     const record = this.database.getSync(storeKey(`L/${key}`));
-    return record && (JSON.parse(record.toString()) as LiveKey);
+    return record && (JSON.parse(asBuffer(record).toString()) as LiveKey);
   }
 
   /** Makes `next` the newest version of its key. `before` must be the result of `get` for that key. */
@@ -75,12 +74,9 @@ export class ScratchKeys {
   /** Returns the first `limit` live keys from `start` (inclusive) to `end` (exclusive). */
   async range(start: ByteString, end: ByteString | undefined, limit: number): Promise<ByteString[]> {
     await this.flush();
-    const bounds = {
-      gte: storeKey(`L/${start}`),
-      lt: storeKey(end === undefined ? 'L0' : `L/${end}`),
-      limit,
-    };
-    return (await this.database.keys(bounds).all()).map((key) => key.toString('latin1', 2));
+    const bounds = { start: `L/${start}`, end: end === undefined ? 'L0' : `L/${end}` };
+    const page = await readPage(this.database, { ...bounds, limit, reverse: false, keysOnly: true });
+    return page.map(({ key }) => key.slice(2));
   }
 
   async flush(): Promise<void> {

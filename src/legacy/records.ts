@@ -18,8 +18,8 @@ export interface LegacyApplied {
 }
 
 export const appliedKey: ByteString = 'M/applied';
-export const historyRange = { gt: 'V/', lt: 'V0' } as const;
-export const sessionRange = { gt: 'S/', lt: 'S0' } as const;
+export const historyRange = { start: 'V/', end: 'V0' } as const;
+export const sessionRange = { start: 'S/', end: 'S0' } as const;
 
 const storeFormatVersion = 2;
 const checkBytes = 4;

@@ -2,13 +2,14 @@
 // history in a copy of the node's store, replays the remaining log entries by that release's rules, and lists
 // every version for a backup.
 
-import { Level } from 'level';
 import { assertNever } from '../base/assert.js';
-import type { ByteString } from '../base/bytes.js';
+import { asBuffer, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { SavedState } from '../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
 import { findStoreCorruption } from '../storage/leveldb/check.js';
+import { openDatabase, type Database } from '../storage/leveldb/database.js';
+import { readPages } from '../storage/leveldb/pages.js';
 import type { ReadOnlyWal } from '../storage/wal/read-only-wal.js';
 import { decodeBatch, type LegacyBatch, type LegacyOperation } from './commands.js';
 import { ScratchKeys, storeKey, type LiveKey } from './keys.js';
@@ -31,8 +32,6 @@ export interface LegacyPaths {
   /** The path for the scratch database. The directory must not exist yet. */
   readonly scratch: string;
 }
-
-type Database = Level<Buffer, Buffer>;
 
 const pageBytes = 1_048_576;
 /** A range delete that exceeds either of these two limits has no effect. */
@@ -61,10 +60,8 @@ export class LegacyState {
     try {
       const damage = await findStoreCorruption(copy);
       if (damage !== undefined) throw new KvorumError('CORRUPT', damage);
-      const encodings = { keyEncoding: 'buffer', valueEncoding: 'buffer' };
-      const store: Database = new Level(copy, { ...encodings, createIfMissing: false });
+      const store = await openDatabase(copy, { createIfMissing: false });
       opened.push(store);
-      await store.open();
       const keys = await ScratchKeys.create(scratch);
       opened.push(keys);
       const state = new LegacyState(store, keys);
@@ -121,7 +118,7 @@ export class LegacyState {
 
   private async load(): Promise<void> {
     const record = this.store.getSync(storeKey(appliedKey));
-    if (record !== undefined) this.applied = decodeApplied(record);
+    if (record !== undefined) this.applied = decodeApplied(asBuffer(record));
     let last = { revision: 0, sub: 0 };
     for await (const page of this.history()) {
       for (const version of page) {
@@ -145,33 +142,14 @@ export class LegacyState {
       );
     }
     this.revision = revision;
-    for await (const page of this.pages(sessionRange)) {
-      for (const [key, value] of page) {
-        this.sessions.add(key.toString('latin1', 2), decodeSession(key.toString('latin1'), value));
-      }
+    for await (const page of readPages(this.store, sessionRange)) {
+      for (const { key, value } of page) this.sessions.add(key.slice(2), decodeSession(key, asBuffer(value)));
     }
   }
 
   private async *history(): AsyncGenerator<SavedVersion[], void> {
-    for await (const page of this.pages(historyRange))
-      yield page.map(([key, value]) => decodeVersion(key, value));
-  }
-
-  private async *pages({
-    gt,
-    lt,
-  }: Record<'gt' | 'lt', ByteString>): AsyncGenerator<[Buffer, Buffer][], void> {
-    const iterator = this.store.iterator({
-      gt: storeKey(gt),
-      lt: storeKey(lt),
-      highWaterMarkBytes: pageBytes,
-    });
-    try {
-      for (let page = await iterator.nextv(1_000); page.length > 0; page = await iterator.nextv(1_000))
-        yield page;
-    } finally {
-      await iterator.close();
-    }
+    for await (const page of readPages(this.store, historyRange))
+      yield page.map(({ key, value }) => decodeVersion(storeKey(key), asBuffer(value)));
   }
 
   private async applyBatch(batch: LegacyBatch): Promise<void> {

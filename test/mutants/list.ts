@@ -31,6 +31,7 @@ import { readLevelMutants } from './read-levels.js';
 import { recoveryMutants } from './recovery.js';
 import { replicationMutants } from './replication.js';
 import { restoreMutants } from './restores.js';
+import { scanMutants } from './scans.js';
 import { scrubMutants } from './scrubs.js';
 import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...slotMutants,
   ...snapshotMutants,
   ...levelSnapshotMutants,
+  ...scanMutants,
   ...formatLevelMutants,
   ...peerAuthenticationMutants,
   ...certificateMutants,

@@ -5,12 +5,10 @@
 // it after one write. `batch(array)` frees its memory but takes 6 µs per operation, twenty times as long
 // (Node 20).
 
-import type { Level } from 'level';
 import { assertNever } from '../../base/assert.js';
 import { writeByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';
-
-export type Database = Level<Buffer, Uint8Array>;
+import type { Database } from './database.js';
 
 /** These methods validate nothing, not even that the database is open. */
 interface Chained {

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readRecords } from './log-records.js';
+import { batchHeaderBytes, readRecords } from './log-records.js';
 import { readManifest, type Manifest } from './manifest.js';
 import { checkBlocks, type TableCheckOptions } from './tables.js';
 
@@ -17,8 +17,6 @@ import { checkBlocks, type TableCheckOptions } from './tables.js';
  * than this.
  */
 const tablesAtOnce = 4;
-/** A batch header holds the sequence number of the first operation and the operation count. */
-const batchHeaderBytes = 12;
 
 /**
  * How many bytes of the history database's tables have their data blocks verified before a store opens.
@@ -87,13 +85,9 @@ export async function checkTable(
 }
 
 /** Describes a corrupt or missing batch in LevelDB's logs, other than a torn last one. */
-export async function checkLogs(
-  directory: string,
-  { firstLog, lastSequence }: Manifest,
-): Promise<string | undefined> {
-  const logs = (await namesIn(directory))
-    .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
-    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
+export async function checkLogs(directory: string, manifest: Manifest): Promise<string | undefined> {
+  const { lastSequence } = manifest;
+  const logs = await logsInUse(directory, manifest);
   /** The expected sequence number of the next operation. */
   let next: number | undefined;
   let corruption: string | undefined;
@@ -116,6 +110,13 @@ export async function checkLogs(
     }
   }
   return undefined;
+}
+
+/** The names of the logs whose batches are not in the tables yet, oldest first. */
+export async function logsInUse(directory: string, { firstLog }: Manifest): Promise<string[]> {
+  return (await namesIn(directory))
+    .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
+    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
 }
 
 async function namesIn(directory: string): Promise<string[]> {

@@ -5,7 +5,9 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';
-import { borrowKey, type Database } from './batch.js';
+import { borrowKey } from './batch.js';
+import type { Database } from './database.js';
+import { readPage } from './pages.js';
 
 /**
  * The key under which the frontier is saved when the highest history record is deleted. That record's
@@ -26,8 +28,14 @@ export class HistoryFrontier {
    * the first write.
    */
   static async read(history: Database): Promise<HistoryFrontier> {
-    const [last] = await history.keys({ reverse: true, limit: 1 }).all();
-    const visible = last === undefined ? '' : toByteString(last);
+    const [last] = await readPage(history, {
+      start: '',
+      end: '\xff',
+      limit: 1,
+      reverse: true,
+      keysOnly: true,
+    });
+    const visible = last?.key ?? '';
     const deleted = toByteString(history.getSync(borrowKey(frontierKey)) ?? Buffer.alloc(0));
     return new HistoryFrontier(visible > deleted ? visible : deleted);
   }

@@ -2,12 +2,15 @@
 // rot. Source: LevelDB's doc/log_format.md.
 
 import { open } from 'node:fs/promises';
-import { crc32c, unmask } from './bytes.js';
+import { crc32c, FieldReader, unmask } from './bytes.js';
+import type { TableEntry } from './tables.js';
 
 const blockBytes = 32_768;
 const headerBytes = 7;
 /** The number of blocks that are read and checked at a time, which takes about a millisecond. */
 const blocksPerRead = 8;
+/** A batch header holds the sequence number of the first operation and the operation count. */
+export const batchHeaderBytes = 12;
 
 type LogRecord =
   | { readonly kind: 'whole'; readonly offset: number; readonly bytes: Buffer }
@@ -24,10 +27,7 @@ export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
     const buffer = Buffer.allocUnsafe(blocksPerRead * blockBytes);
     for (let from = 0; ;) {
       const { bytesRead } = await file.read(buffer, 0, buffer.length, from);
-      for (let block = 0; block < bytesRead; block += blockBytes) {
-        const bytes = buffer.subarray(block, Math.min(block + blockBytes, bytesRead));
-        yield* assembler.takeBlock(bytes, from + block);
-      }
+      yield* assembler.takeBlocks(buffer.subarray(0, bytesRead), from);
       from += bytesRead;
       if (bytesRead < buffer.length) break;
     }
@@ -36,6 +36,24 @@ export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
   } finally {
     await file.close();
   }
+}
+
+/** Like `readRecords`, for a file in memory. An unfinished last record is left out. */
+export function splitRecords(file: Buffer): Iterable<LogRecord> {
+  return new RecordAssembler().takeBlocks(file, 0);
+}
+
+/** The operations of a log's record, or `undefined` if it is not a well-formed batch. */
+export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
+  if (record.length < batchHeaderBytes) return undefined;
+  const entries: TableEntry[] = [];
+  const fields = new FieldReader(record.subarray(batchHeaderBytes));
+  for (let sequence = Number(record.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
+    const isDeletion = fields.number() === 0;
+    const key = fields.text().toString('latin1');
+    entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.text(), sequence, isDeletion });
+  }
+  return fields.isOver ? undefined : entries;
 }
 
 /** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
@@ -63,7 +81,14 @@ class RecordAssembler {
   /** The offset of the record being assembled. */
   private begun: number | undefined;
 
-  *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
+  /** `offset` is the position of `blocks` in the file, at a block boundary. */
+  *takeBlocks(blocks: Buffer, offset: number): Generator<LogRecord> {
+    for (let at = 0; at < blocks.length; at += blockBytes) {
+      yield* this.takeBlock(blocks.subarray(at, at + blockBytes), offset + at);
+    }
+  }
+
+  private *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
     for (let at = 0; at + headerBytes <= block.length;) {
       const length = block.readUInt16LE(at + 4);
       const kind = block[at + 6] ?? 0;

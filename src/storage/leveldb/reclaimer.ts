@@ -5,13 +5,8 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
-import { borrowKey, type Database } from './batch.js';
-
-/** Methods of classic-level that the type of `level` omits. */
-type Compactable = Database & {
-  compactRange(first: Buffer, last: Buffer): Promise<void>;
-  approximateSize(first: Buffer, last: Buffer): Promise<number>;
-};
+import { borrowKey } from './batch.js';
+import type { Database } from './database.js';
 
 /** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
 interface Garbage {
@@ -64,8 +59,8 @@ const keyWidthBytes = 128;
 const afterAllKeys = '\xff';
 
 export class Reclaimer {
-  private readonly main: Compactable;
-  private readonly history: Compactable;
+  private readonly main: Database;
+  private readonly history: Database;
   private garbage: Garbage | undefined;
   /** Deletions of the batch that is being written. */
   private staged: Garbage | undefined;
@@ -77,12 +72,12 @@ export class Reclaimer {
    * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
    * deletions of an earlier process are unknown.
    */
-  private readonly unswept: Set<Compactable>;
+  private readonly unswept: Set<Database>;
   private maySweep = false;
 
   constructor(main: Database, history: Database) {
-    this.main = main as Compactable;
-    this.history = history as Compactable;
+    this.main = main;
+    this.history = history;
     this.unswept = new Set([this.history, this.main]);
   }
 
@@ -170,7 +165,7 @@ function merged(a: Garbage | undefined, b: Garbage): Garbage {
   };
 }
 
-async function compactInSlices(database: Compactable, first: ByteString, last: ByteString): Promise<void> {
+async function compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
   // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
   // LevelDB chooses the levels to compact before it flushes.
   await database.compactRange(bytesOf(afterAllKeys), bytesOf(afterAllKeys));
@@ -186,7 +181,7 @@ async function compactInSlices(database: Compactable, first: ByteString, last: B
  * Finds the end key of a slice of about `sliceBytesMax` by binary search. The key is after `start` and at
  * most `last`.
  */
-async function endOfSlice(database: Compactable, start: ByteString, last: ByteString): Promise<ByteString> {
+async function endOfSlice(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
     database.approximateSize(bytesOf(start), bytesOf(end));
   if ((await sizeThrough(last)) <= sliceBytesMax) return last;

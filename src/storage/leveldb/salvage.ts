@@ -3,37 +3,30 @@
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Level } from 'level';
-import type { ByteString } from '../../base/bytes.js';
+import { asBuffer, type ByteString } from '../../base/bytes.js';
 import type { StoreRecord } from '../../kv/store.js';
-import { FieldReader } from './bytes.js';
 import { checkLogs } from './check.js';
-import { readRecords } from './log-records.js';
+import { openDatabase, type Database } from './database.js';
+import { batchHeaderBytes, decodeLogBatch, readRecords } from './log-records.js';
 import { readManifest } from './manifest.js';
+import { readPages } from './pages.js';
 import { readTable, type TableEntry } from './tables.js';
 
-/** A batch starts with the sequence number of its first operation and the operation count. */
-const batchHeaderBytes = 12;
 /** A stored value starts with its sequence number, as a double, and a byte that is 1 for a deletion. */
 const tagBytes = 9;
 const pendingBytesMax = 4 * 1_048_576;
 
 export class SalvagedRecords {
-  private readonly database: Level<Buffer, Buffer>;
+  private readonly database: Database;
   private readonly pending = new Map<ByteString, Buffer>();
   private pendingBytes = 0;
 
-  private constructor(database: Level<Buffer, Buffer>) {
+  private constructor(database: Database) {
     this.database = database;
   }
 
   static async create(scratchDirectory: string): Promise<SalvagedRecords> {
-    const database = new Level<Buffer, Buffer>(scratchDirectory, {
-      keyEncoding: 'buffer',
-      valueEncoding: 'buffer',
-    });
-    await database.open();
-    return new SalvagedRecords(database);
+    return new SalvagedRecords(await openDatabase(scratchDirectory));
   }
 
   /** Adds the readable records of one LevelDB directory. Returns a description of each corrupt file. */
@@ -74,13 +67,14 @@ export class SalvagedRecords {
     await this.add({ key, value, sequence: 0, isDeletion: false });
   }
 
-  /** The records under a prefix that ends in `/`, in order, as of the first read. */
+  /** The records under a prefix that ends in `/`, in order. Do not put any there meanwhile. */
   async *under(prefix: ByteString): AsyncGenerator<StoreRecord, void> {
     await this.flush();
-    const range = { gte: bytesOf(prefix), lt: bytesOf(`${prefix.slice(0, -1)}0`) };
-    for await (const [key, tagged] of this.database.iterator(range)) {
-      const value = valueOf(tagged);
-      if (value !== undefined) yield { key: key.toString('latin1'), value };
+    for await (const page of readPages(this.database, { start: prefix, end: `${prefix.slice(0, -1)}0` })) {
+      for (const { key, value: tagged } of page) {
+        const value = valueOf(asBuffer(tagged));
+        if (value !== undefined) yield { key, value };
+      }
     }
   }
 
@@ -113,7 +107,8 @@ export class SalvagedRecords {
   }
 
   private tagged(key: ByteString): Buffer | undefined {
-    return this.pending.get(key) ?? this.database.getSync(bytesOf(key));
+    const tagged = this.pending.get(key) ?? this.database.getSync(bytesOf(key));
+    return tagged && asBuffer(tagged);
   }
 
   private async flush(): Promise<void> {
@@ -132,14 +127,7 @@ async function* readLog(path: string): AsyncGenerator<readonly TableEntry[] | st
       yield `its batch at offset ${record.offset} is unreadable`;
       continue;
     }
-    const entries: TableEntry[] = [];
-    const fields = new FieldReader(record.bytes.subarray(batchHeaderBytes));
-    for (let sequence = Number(record.bytes.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
-      const isDeletion = fields.number() === 0;
-      const key = fields.text().toString('latin1');
-      entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.text(), sequence, isDeletion });
-    }
-    yield fields.isOver ? `its batch at offset ${record.offset} is malformed` : entries;
+    yield decodeLogBatch(record.bytes) ?? `its batch at offset ${record.offset} is malformed`;
   }
 }
 

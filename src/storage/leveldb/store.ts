@@ -16,7 +16,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { Level } from 'level';
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
@@ -26,7 +25,8 @@ import { directoryInUse } from '../data-dir/lock.js';
 import { findStoreCorruption, historyCheckBytesMax } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
-import { Batch, borrowKey, type Database } from './batch.js';
+import { Batch, borrowKey } from './batch.js';
+import { openDatabase, type Database } from './database.js';
 import { renewGateMarker, wasAlwaysGated } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryFrontier } from './history-frontier.js';
@@ -34,8 +34,6 @@ import { beginOpening, endOpening } from './crash-marker.js';
 import { Reclaimer } from './reclaimer.js';
 
 const databaseOptions = {
-  keyEncoding: 'buffer',
-  valueEncoding: 'buffer',
   compression: false,
   // LevelDB memory-maps the first thousand tables and reads them in place, so the block cache matters only
   // for further tables.
@@ -133,14 +131,17 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
       await mkdir(historyDirectory, { recursive: true });
       await syncDirectoryAsync(directory, descriptors);
     }
-    const maxOpenFiles = Math.ceil(filesMax / 2);
+    const options = { ...databaseOptions, maxOpenFiles: Math.ceil(filesMax / 2) };
     const needsRebuild = !(await wasAlwaysGated(directory));
     // The main database's lock protects both databases.
-    const main = await openDatabase(directory, maxOpenFiles, writeBufferBytes.main);
+    const main = await openDatabase(directory, { ...options, writeBufferSize: writeBufferBytes.main });
     let history: Database | undefined;
     try {
       if (!needsRebuild) await renewGateMarker(directory);
-      history = await openDatabase(historyDirectory, maxOpenFiles, writeBufferBytes.history);
+      history = await openDatabase(historyDirectory, {
+        ...options,
+        writeBufferSize: writeBufferBytes.history,
+      });
       return { main, history, frontier: await HistoryFrontier.read(history), needsRebuild };
     } catch (error) {
       await history?.close().catch(() => undefined);
@@ -150,17 +151,6 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
   } finally {
     endOpening(directory);
   }
-}
-
-async function openDatabase(
-  directory: string,
-  maxOpenFiles: number,
-  writeBufferSize: number,
-): Promise<Database> {
-  // Construct it only now, because a `Level` opens its directory automatically.
-  const database: Database = new Level(directory, { ...databaseOptions, maxOpenFiles, writeBufferSize });
-  await database.open();
-  return database;
 }
 
 async function findHistoryCorruption(
@@ -293,7 +283,13 @@ export class LevelStore implements OpenStore {
     const parts = partsOf(range).map(({ name, start, end }) =>
       this.gated[name].range({ ...range, start, end }),
     );
-    return (await Promise.all(parts)).flat().slice(0, range.limit);
+    const records: StoreRecord[][] = [];
+    for (const part of await Promise.all(parts)) {
+      // The previous part may have been cut by bytes, and then this one would follow a gap.
+      if (bytesIn(records.at(-1) ?? []) >= (range.bytesMax ?? Infinity)) break;
+      records.push(part);
+    }
+    return records.flat().slice(0, range.limit);
   }
 
   private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
@@ -380,6 +376,10 @@ export class LevelStore implements OpenStore {
       cause,
     });
   }
+}
+
+function bytesIn(records: readonly StoreRecord[]): number {
+  return records.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
 }
 
 function larger(a: ByteString, b: ByteString): ByteString {

@@ -1,0 +1,156 @@
+// Reads ranges from LevelDB. This is the only file that opens an iterator, and it returns no record before the
+// iterator's status is checked.
+//
+// An iterator skips a table or block that it cannot read and only records the error. The records that it
+// returns then have gaps, old values and deleted keys. classic-level looks at the status only when the native
+// iterator ends, which a page that is cut by count or by bytes never reaches.
+//
+// This depends on internals of classic-level 3.0.0 (binding.cc), so package.json pins that version, and
+// database.ts imports it directly: `level` only re-exports it, and accepts any 3.x.
+
+import type { ClassicLevel } from 'classic-level';
+import { assert } from '../../base/assert.js';
+import { toByteString } from '../../base/bytes.js';
+import type { StoreRange, StoreRecord } from '../../kv/store.js';
+import type { Database } from './database.js';
+
+/** The most records requested in the first call, which is enough for most ranges, and in each later call. */
+const firstChunkRecords = 128;
+const chunkRecords = 4_096;
+/**
+ * The bytes that LevelDB reads in one call if the range has no `bytesMax`. With LevelDB's default of 16 KB,
+ * one page would take many calls, each of which waits for a pool thread and for the event loop.
+ */
+const chunkBytes = 262_144;
+/** The native memory that the binding reserves for each requested record: two `std::string`s. */
+const slotBytes = 64;
+const scanPage = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as const;
+
+const noValue = new Uint8Array(0);
+const nonAscii = /[\u0080-\uffff]/;
+
+interface LevelIterator {
+  nextv(size: number): Promise<[key: Buffer | string, value: Uint8Array | undefined][]>;
+  /** Unlike `nextv`, this reaches the binding after an abort. */
+  _nextv(size: number): Promise<unknown[]>;
+  close(): Promise<void>;
+}
+
+/**
+ * Reads the first records of a range, or rejects if LevelDB could not read all of them. With `bytesMax`, it
+ * returns at most twice that many bytes, plus one record.
+ */
+export async function readPage(database: Database, range: StoreRange): Promise<StoreRecord[]> {
+  // Strings are several times cheaper than a Buffer per key. The binding decodes them as UTF-8, so they serve
+  // only if all keys are ASCII.
+  if (range.keysOnly === true && !nonAscii.test(range.start + range.end)) {
+    const records = await iterate(database, range, 'utf8');
+    if (!records.some(({ key }) => nonAscii.test(key))) return records;
+  }
+  return await iterate(database, range, 'buffer');
+}
+
+/** Yields a whole range in pages. Each page is read as of its own time, and no snapshot stays open. */
+export async function* readPages(
+  database: Database,
+  { start, end }: Pick<StoreRange, 'start' | 'end'>,
+): AsyncGenerator<StoreRecord[], void> {
+  for (let from = start; ;) {
+    const page = await readPage(database, { ...scanPage, start: from, end });
+    const last = page.at(-1);
+    if (last === undefined) return;
+    yield page;
+    from = `${last.key}\x00`;
+  }
+}
+
+async function iterate(
+  database: Database,
+  range: StoreRange,
+  keyEncoding: 'utf8' | 'buffer',
+): Promise<StoreRecord[]> {
+  const { limit, bytesMax = Infinity } = range;
+  const aborter = new AbortController();
+  const iterator = openIterator(database, range, keyEncoding, aborter.signal);
+  const records: StoreRecord[] = [];
+  let slots = 0;
+  let lastChunkBytes = 0;
+  try {
+    for (let bytes = 0; records.length < limit && bytes < bytesMax; bytes += lastChunkBytes) {
+      const size = Math.min(limit - records.length, slots === 0 ? firstChunkRecords : chunkRecords);
+      slots = Math.max(slots, size);
+      const entries = await iterator.nextv(size);
+      // The native iterator has ended, so the binding has checked its status.
+      if (entries.length === 0) return records;
+      lastChunkBytes = 0;
+      for (const [key, value = noValue] of entries) {
+        records.push({ key: typeof key === 'string' ? key : toByteString(key), value });
+        lastChunkBytes += key.length + value.length;
+      }
+    }
+    if (await endAndCheck(iterator, aborter)) lastChunkBytes = 0;
+    return records;
+  } finally {
+    await iterator.close();
+    chargeToHeap(iterator, slots * slotBytes + lastChunkBytes);
+  }
+}
+
+function openIterator(
+  database: Database,
+  { start, end, reverse, bytesMax = chunkBytes, keysOnly = false }: StoreRange,
+  keyEncoding: 'utf8' | 'buffer',
+  signal: AbortSignal,
+): LevelIterator {
+  const encode = (key: string): string | Buffer =>
+    keyEncoding === 'utf8' ? key : Buffer.from(key, 'latin1');
+  const iterator = (database as ClassicLevel<Buffer, Uint8Array>).iterator({
+    gte: encode(start),
+    lt: encode(end),
+    reverse,
+    keyEncoding,
+    values: !keysOnly,
+    // The binding creates a value even if none is wanted, and an empty string is cheaper than an empty Buffer.
+    valueEncoding: keysOnly ? 'utf8' : 'buffer',
+    highWaterMarkBytes: bytesMax,
+    signal,
+  });
+  return iterator as unknown as LevelIterator;
+}
+
+/**
+ * Ends an iterator where it stands, and rejects with the first error that it met. The next read of an aborted
+ * iterator frees its last chunk, reads nothing, and fails with LevelDB's error if there is one and with
+ * `LEVEL_ABORTED` otherwise. Returns false if the iterator had ended by itself: it is checked then, but keeps
+ * its last chunk.
+ *
+ * A seek to the end would do as well, but it reads on the main thread, and aborts the process if it finds no
+ * readable key.
+ */
+async function endAndCheck(iterator: LevelIterator, aborter: AbortController): Promise<boolean> {
+  // Without a reason, `abort` builds an exception with a stack trace.
+  aborter.abort('the page is full');
+  try {
+    const entries = await iterator._nextv(1);
+    assert(entries.length === 0, 'an aborted LevelDB iterator returned records; install classic-level 3.0.0');
+    return false;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'LEVEL_ABORTED') return true;
+    throw error;
+  }
+}
+
+/** For each closed native iterator, an untouched buffer as large as the memory that it still holds. */
+const charges = new WeakMap<object, Buffer>();
+let contextSymbol: symbol | undefined;
+
+/**
+ * A closed native iterator keeps its slots, and the chunk with which it ended, until V8 finalizes it. That may
+ * take a full garbage collection, and V8 starts none for memory that it does not know of. V8 does count
+ * buffers, so one that lives as long as the iterator makes it collect after some tens of megabytes.
+ */
+function chargeToHeap(iterator: LevelIterator, bytes: number): void {
+  contextSymbol ??= Object.getOwnPropertySymbols(iterator).find((each) => each.description === 'context');
+  const context = contextSymbol && (Reflect.get(iterator, contextSymbol) as object);
+  charges.set(context ?? iterator, Buffer.allocUnsafeSlow(bytes));
+}

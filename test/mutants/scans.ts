@@ -1,0 +1,40 @@
+// Mutants of the defences against failed system calls that LevelDB hides.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const pages = 'storage/leveldb/pages.ts';
+const database = 'storage/leveldb/database.ts';
+const onLevel = (name: string): KillingTest => ({ file: 'test/storage/leveldb-pages.e2e.test.ts', name });
+
+export const scanMutants: readonly Mutant[] = [
+  {
+    id: 'SCAN1',
+    name: 'a page is used without a check of its iterator',
+    test: onLevel('fails a page however it is cut'),
+    edits: [
+      { file: pages, find: 'if (await endAndCheck(iterator, aborter)) lastChunkBytes = 0;', replace: '' },
+    ],
+  },
+  {
+    id: 'SCAN2',
+    name: 'the memory of a closed iterator is hidden from V8',
+    test: onLevel('are charged to V8'),
+    edits: [{ file: pages, find: 'slots * slotBytes + lastChunkBytes', replace: '0' }],
+  },
+  {
+    id: 'SCAN3',
+    name: 'a log that LevelDB could not open is lost',
+    test: onLevel('keeps the batches of a log that LevelDB cannot open'),
+    edits: [
+      { file: database, find: 'await replay(database, logs);', replace: 'await replay(database, []);' },
+    ],
+  },
+  {
+    id: 'SCAN4',
+    name: 'a log that LevelDB could not read to its end is lost',
+    test: onLevel('keeps the batches of a log that LevelDB cannot read'),
+    edits: [
+      { file: database, find: 'hasOpenedAll && !/ignoring error/i.test(text)', replace: 'hasOpenedAll' },
+    ],
+  },
+];
