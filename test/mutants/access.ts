@@ -301,7 +301,7 @@ const rows: readonly Row[] = [
     'a joining node does not learn that access control is on',
     'join',
     'server/cluster/cluster-record.ts',
-    'if (isAccessEnabled === true)',
+    'if (record.isAccessEnabled === true)',
     'if (false)',
   ],
   [

@@ -55,6 +55,16 @@ export interface MembersAt {
   readonly payload: Uint8Array;
 }
 
+/** The fields of `cluster.json`. Earlier releases read and write them, so their names are fixed. */
+interface StoredClusterRecord {
+  readonly state: 'forming' | 'formed';
+  readonly formation: BootstrapRecord;
+  readonly namesPair?: boolean | undefined;
+  readonly memberId?: NodeId | undefined;
+  readonly members?: { readonly index: LogIndex; readonly payload: string } | undefined;
+  readonly admits?: readonly NodeId[] | undefined;
+}
+
 /** Returns `undefined` if there is no record. Throws `CORRUPT` if it is corrupt or has a newer format. */
 export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   const json = readJsonFile(disk, recordPath, recordFormatVersion);
@@ -81,24 +91,23 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
 }
 
 /** Replaces the record atomically and durably. For a node that joins, it first writes the access marker. */
-export function writeClusterRecord(
-  disk: Disk,
-  { isAccessEnabled, ...record }: ClusterRecord & JoinedMembership,
-): void {
-  if (isAccessEnabled === true) writeAccessMarker(disk);
-  const { members } = record;
-  const fields = {
-    ...record,
-    secret: record.secret.forRecord(),
+export function writeClusterRecord(disk: Disk, record: ClusterRecord & JoinedMembership): void {
+  if (record.isAccessEnabled === true) writeAccessMarker(disk);
+  const { state, memberId, members } = record;
+  const stored: StoredClusterRecord = {
+    state,
+    formation: record.formation,
+    namesPair: record.namesPair,
+    memberId,
     members: members && { index: members.index, payload: toHex(members.payload) },
+    admits: record.admits,
   };
-  writeJsonFile(disk, recordPath, recordFormatVersion, fields);
+  writeJsonFile(disk, recordPath, recordFormatVersion, { ...stored, secret: record.secret.forRecord() });
 }
 
 function isRecord(
   json: Readonly<Record<string, unknown>>,
-): json is Readonly<Record<string, unknown>> &
-  Omit<ClusterRecord, 'secret' | 'members'> & { members?: { index: LogIndex; payload: string } } {
+): json is Readonly<Record<string, unknown>> & StoredClusterRecord {
   if (json['state'] !== 'forming' && json['state'] !== 'formed') return false;
   const bootstrap = json['formation'] as Partial<BootstrapRecord> | null | undefined;
   if (typeof bootstrap !== 'object' || bootstrap === null || typeof bootstrap.clusterId !== 'string')
