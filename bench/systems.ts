@@ -85,8 +85,8 @@ export async function startEtcdMembers(): Promise<EtcdMembers> {
   const directory = temporaryDirectory();
   const version = (await run(etcd, ['version'])).stdout.trim();
   onCleanup(() => execFileSync(etcd, ['down', directory]));
-  const start = async (...message: string[]): Promise<NodeProcess[]> => {
-    const { stdout } = await run(etcd, message);
+  const start = async (...args: string[]): Promise<NodeProcess[]> => {
+    const { stdout } = await run(etcd, args);
     return stdout.split('\n', 3).map((pid, at) => ({ id: `n${at + 1}`, pid: Number(pid) }));
   };
   return {

@@ -158,17 +158,15 @@ function nodesOf(evidence: ChaosEvidence): NodeCoverage[] {
     );
     const { heldNs, freeNs } = obstacles.silence(id, loadFromNs, loadToNs);
     const [heldMs, silentMs] = [heldNs, freeNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
-    const description: string[] = [];
+    const notes: string[] = [];
     if (own.length === 0) {
-      description.push(
-        `none of ${formatCount(done.length, 'fault')} hit this node (targets are chosen at random)`,
-      );
+      notes.push(`none of ${formatCount(done.length, 'fault')} hit this node (targets are chosen at random)`);
     }
     if (silentMs >= silentMsMin) {
-      description.push(
+      notes.push(
         `it did not respond for ${formatDuration(silentMs)} with no fault on it, which suggests an overloaded machine`,
       );
     }
-    return { id, faults: own.length, heldMs, silentMs, words: description.join('; ') };
+    return { id, faults: own.length, heldMs, silentMs, words: notes.join('; ') };
   });
 }

@@ -173,8 +173,6 @@ function longestWarning(
 }
 
 function describeFaults(faults: readonly FaultRecord[]): string {
-  const description = faults.map(({ id, kind, nodes }) => `fault ${id} (${kind}: ${nodes.join(', ')})`);
-  return description.length > 4
-    ? `${description.slice(0, 4).join(', ')} and ${description.length - 4} more`
-    : description.join(', ');
+  const names = faults.map(({ id, kind, nodes }) => `fault ${id} (${kind}: ${nodes.join(', ')})`);
+  return names.length > 4 ? `${names.slice(0, 4).join(', ')} and ${names.length - 4} more` : names.join(', ');
 }

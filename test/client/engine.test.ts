@@ -310,7 +310,7 @@ describe('connections', () => {
     [{ protocolMin: 1, protocolMax: 2 }, 'the node speaks protocol versions 1 .. 2', 'upgrade the node'],
   ])(
     'a node with incompatible protocol versions is not used, and the error says which side to upgrade: %o',
-    (range, ...message) => {
+    (range, ...phrases) => {
       const harness = new Harness();
       for (const each of harness.cluster.nodes) each.versions = range;
       const call = harness.put('a', 'a', 1_000);
@@ -318,7 +318,7 @@ describe('connections', () => {
       expect(call.verdict).toBe('PROTOCOL none');
       expect(call.error.retryable).toBe(false);
       const { protocolMin, protocolMax } = ownVersions;
-      for (const word of [...message, `this client ${protocolMin} .. ${protocolMax}`]) {
+      for (const word of [...phrases, `this client ${protocolMin} .. ${protocolMax}`]) {
         expect(call.error.message).toContain(word);
       }
       expect(harness.cluster.effects.size).toBe(0);

@@ -25,8 +25,8 @@ test('the steps of docs/operations/deploy.md give a cluster that tolerates one f
       .map((line) => line.split(' ')),
   );
 
-  for (const message of certificates) {
-    const { code, stderr } = await runCommand(message.slice(2), { cwd });
+  for (const args of certificates) {
+    const { code, stderr } = await runCommand(args.slice(2), { cwd });
     expect(code, stderr).toBe(0);
   }
   const unit = readFileSync(join(root, 'deploy/systemd/kvorum@.service'), 'utf8');
@@ -34,7 +34,7 @@ test('the steps of docs/operations/deploy.md give a cluster that tolerates one f
   const nodes = ['n1', 'n2', 'n3'].map((id) => startCommand(start.replaceAll('%i', id).split(' ')));
   for (const node of nodes) await untilPrints(node, /started as a cluster member/);
 
-  const variables = check.filter(([first]) => first === 'export').flatMap((message) => message.slice(1));
+  const variables = check.filter(([first]) => first === 'export').flatMap((args) => args.slice(1));
   const environment = Object.fromEntries(variables.map((pair) => pair.split('='))) as Record<string, string>;
   const status = await until(async () => {
     const { stdout } = await runCommand(check.at(-1)?.slice(2) ?? [], { cwd, environment });

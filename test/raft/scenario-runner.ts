@@ -50,8 +50,8 @@ class ScenarioRunner {
     if (isProse) return block;
     this.lines = [];
     for (const line of commands.split('\n')) {
-      const message = line.split('#')[0]?.trim().split(/\s+/) ?? [];
-      const [command, ...rest] = message;
+      const words = line.split('#')[0]?.trim().split(/\s+/) ?? [];
+      const [command, ...rest] = words;
       if (command === undefined || command === '') continue;
       try {
         this.run(command, rest);
@@ -72,24 +72,24 @@ class ScenarioRunner {
     return this.current;
   }
 
-  private run(command: string, message: string[]): void {
-    const [first = '', second = ''] = message;
+  private run(command: string, words: string[]): void {
+    const [first = '', second = ''] = words;
     const actions: Record<string, () => void> = {
-      log: () => this.presetLog(message),
-      cluster: () => this.start(message),
+      log: () => this.presetLog(words),
+      cluster: () => this.start(words),
       disks: () => (this.cluster.slowDisks = first === 'slow'),
       timeout: () => this.cluster.timeout(first),
       wait: () => (this.cluster.now += Number(first)),
       pass: () => this.cluster.pass(Number(first)),
-      propose: () => this.cluster.propose(first, ...message.slice(1)),
+      propose: () => this.cluster.propose(first, ...words.slice(1)),
       read: () => this.cluster.step(first, { kind: 'readIndex', requestId: Number(second) }),
       transfer: () =>
         this.input(first, { kind: 'transferLeadership', ...(second === '' ? {} : { to: second }) }),
       down: () => this.input(first, { kind: 'peerDown', peer: second }),
       up: () => this.input(first, { kind: 'peerUp', peer: second }),
-      deliver: () => this.onMessages(message, (position) => this.cluster.deliver(position)),
-      duplicate: () => this.onMessages(message, (position) => this.cluster.deliver(position, { keep: true })),
-      drop: () => this.onMessages(message, (position) => this.cluster.network.splice(position, 1)),
+      deliver: () => this.onMessages(words, (position) => this.cluster.deliver(position)),
+      duplicate: () => this.onMessages(words, (position) => this.cluster.deliver(position, { keep: true })),
+      drop: () => this.onMessages(words, (position) => this.cluster.network.splice(position, 1)),
       persist: () => this.persist(first, second === 'all' ? Infinity : Number(second || 1)),
       apply: () => this.cluster.apply(first),
       fetch: () => this.cluster.answerRead(first),
@@ -97,10 +97,10 @@ class ScenarioRunner {
       snapshots: () => (this.cluster.slowSendings = first === 'slow'),
       snapshot: () => this.snapshot(first, second === 'lost'),
       damage: () => this.cluster.corrupt(first, { keepsStore: second === 'store' }),
-      hello: () => message.slice(1).forEach((peer) => this.cluster.hello(first, peer)),
+      hello: () => words.slice(1).forEach((peer) => this.cluster.hello(first, peer)),
       recover: () => this.recover(first),
       catchup: () => this.cluster.catchUp(first, Number(second)),
-      cut: () => message.forEach((link) => this.cuts.add(link)),
+      cut: () => words.forEach((link) => this.cuts.add(link)),
       isolate: () => this.isolate(first),
       heal: () => this.cuts.clear(),
       crash: () => this.cluster.crash(first),
@@ -116,8 +116,8 @@ class ScenarioRunner {
     action();
   }
 
-  private presetLog(message: string[]): void {
-    const [nodeId = '', ...rest] = message;
+  private presetLog(words: string[]): void {
+    const [nodeId = '', ...rest] = words;
     const terms: Term[] = [];
     let currentTerm = 0;
     let commitIndex = 0;
@@ -132,14 +132,14 @@ class ScenarioRunner {
     this.presets[nodeId] = { terms, currentTerm: termLeast, commitIndex, baseIndex };
   }
 
-  private start(message: string[]): void {
+  private start(words: string[]): void {
     const voters: NodeId[] = [];
     const learners: NodeId[] = [];
     const config: Record<string, number> = {};
-    for (let position = 0; position < message.length; position++) {
-      const word = message[position] as string;
+    for (let position = 0; position < words.length; position++) {
+      const word = words[position] as string;
       const [key = '', value] = word.split('=');
-      if (word === 'learner') learners.push(message[++position] as string);
+      if (word === 'learner') learners.push(words[++position] as string);
       else if (value === undefined) voters.push(word);
       else config[key] = Number(value);
     }

@@ -43,7 +43,7 @@ describe('conflicts on a large value', () => {
     world.turns(10);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers).toEqual([]);
-    // A client that does not read in time gets a retryable error, and the reader stopped consuming the backup for it.
+    // A client that does not read in time gets a retryable error, and no value is read for it.
     world.time.run(5_100);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers.length).toBe(32_000);

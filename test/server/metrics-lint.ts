@@ -56,7 +56,7 @@ export function lintMetrics(text: string): string[] {
 
 function complaintsOfName(name: string, type: string): string[] {
   const complaints: string[] = [];
-  const message = name.split('_');
+  const words = name.split('_');
   if (!/^[a-z][a-z0-9_]*$/.test(name)) complaints.push('characters that are not a to z, 0 to 9 or _');
   if (type === 'counter' && !name.endsWith('_total')) complaints.push('a counter without _total');
   if (type !== 'counter' && name.endsWith('_total')) complaints.push(`_total of a ${type}`);
@@ -64,12 +64,12 @@ function complaintsOfName(name: string, type: string): string[] {
     const end = ofHistograms.find((suffix) => name.endsWith(suffix));
     if (end !== undefined) complaints.push(`${end} of a ${type}`);
   }
-  if (message.some((word) => types.includes(word))) complaints.push('its type in its name');
-  for (const word of message) {
+  if (words.some((word) => types.includes(word))) complaints.push('its type in its name');
+  for (const word of words) {
     const base = Object.hasOwn(otherUnits, word) ? otherUnits[word] : undefined;
     if (base !== undefined) complaints.push(`base unit ${base} instead of ${word}`);
   }
-  const abbreviated = message.slice(1).find((word) => abbreviations.includes(word));
+  const abbreviated = words.slice(1).find((word) => abbreviations.includes(word));
   if (abbreviated !== undefined) complaints.push(`abbreviated unit ${abbreviated}`);
   return complaints;
 }

@@ -22,11 +22,11 @@ import { Bench, cursor, emptySide, formation, memberSide, nonceOf, secret } from
 const claims = (letter: string, catchingUp = false): MemberIdentity => {
   return memberSide('n2', { incarnation: letter.repeat(32), catchingUp });
 };
-const isNotified = (value: unknown): string[] => {
+const leakedSecrets = (value: unknown): string[] => {
   const text = JSON.stringify(value, (_key, item: unknown) =>
     item instanceof Uint8Array ? Buffer.from(item).toString('hex') : item,
   );
-  const message = [
+  const secrets = [
     formation.clusterId,
     secret.forRecord(),
     'a'.repeat(32),
@@ -34,7 +34,7 @@ const isNotified = (value: unknown): string[] => {
     'currentTerm',
     ...formation.members.map(({ instanceId }) => instanceId),
   ];
-  return message.filter((word) => text.includes(word));
+  return secrets.filter((word) => text.includes(word));
 };
 
 describe('two members authenticate', () => {
@@ -107,11 +107,11 @@ describe('an unauthenticated peer', () => {
     const hello = helloOf(stranger, 'n1', nonceOf(100));
     bench.receive(1, hello);
     const frames = bench.take(1);
-    expect(isNotified(frames)).toEqual([]);
+    expect(leakedSecrets(frames)).toEqual([]);
     const answer = frames[0]?.kind === 'hello' ? frames[0] : expect.unreachable();
     bench.receive(1, proofOf(stranger, 'dialer', handshakeOf(stranger, hello, answer)));
     expect(bench.closed).toEqual([1]);
-    expect(isNotified([bench.sent, bench.reasons])).toEqual([]);
+    expect(leakedSecrets([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.heard).toEqual([]);
   });
 
@@ -124,7 +124,7 @@ describe('an unauthenticated peer', () => {
     bench.receive(1, { ...acceptor, proof: firstProof(stranger, hello) });
     expect(bench.sent).toEqual([]);
     expect(bench.closed).toEqual([1]);
-    expect(isNotified([dialer, bench.reasons])).toEqual([]);
+    expect(leakedSecrets([dialer, bench.reasons])).toEqual([]);
     expect(bench.up).toEqual([]);
   });
 
@@ -203,7 +203,7 @@ describe('an unauthenticated peer', () => {
     bench.peers.accepted(2);
     bench.receive(2, helloOf(memberSide('n9'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['refusal', 'refusal']);
-    expect(isNotified([bench.sent, bench.reasons])).toEqual([]);
+    expect(leakedSecrets([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.closed).toEqual([1, 2]);
   });
 });
@@ -397,7 +397,7 @@ describe('a node without a cluster', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
-    expect(isNotified([bench.take(1), bench.reasons])).toEqual([]);
+    expect(leakedSecrets([bench.take(1), bench.reasons])).toEqual([]);
     bench.peers.dialed(2, 'n2');
     bench.receive(2, helloOf(empty, 'n1', nonceOf(101)));
     const reported = bench.take(2).at(-1);

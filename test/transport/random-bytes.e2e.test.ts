@@ -1,5 +1,5 @@
 // Fuzzes each kind of listener with random bytes and with mutated requests and handshakes. No input may crash
-// the process, outlive its timeout, leak memory or disturb a working client. KVORUM_DOOR_STREAMS sets the
+// the process, outlive its timeout, leak memory or disturb a working client. KVORUM_TEST_STREAMS sets the
 // number of in-memory streams per listener (default 1,500); a fiftieth as many use real sockets.
 
 import { request as httpRequest, type Server } from 'node:http';
@@ -19,7 +19,7 @@ import { caOf, issued } from '../certificates/helpers.js';
 import { aWhile, until } from '../waiting.js';
 import { upgradeRequest } from './harness.js';
 
-const streams = Number(process.env['KVORUM_DOOR_STREAMS'] ?? 1_500);
+const streams = Number(process.env['KVORUM_TEST_STREAMS'] ?? 1_500);
 const sockets = Math.ceil(streams / 50);
 
 /** Short timeouts, so that idle connections are closed during the test. */

@@ -280,7 +280,7 @@ export class Injector {
     prng: Prng,
     wait: () => Promise<void>,
   ): Promise<Effect | undefined> {
-    const description: string[] = [];
+    const actions: string[] = [];
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
       await this.each(nodes, (node) => holdSyncs(node, true));
@@ -292,11 +292,11 @@ export class Injector {
       const done = diskFaults[kind](node, prng);
       if (done === undefined) return;
       if (faultKinds[kind].damages) this.recovering.set(node.id, this.options.clock.nowNs());
-      description.push(`${node.id} ${done}`);
+      actions.push(`${node.id} ${done}`);
     });
     await wait();
     await this.each(nodes, (node, control) => control.start(node.id));
-    return description.length === 0 ? undefined : { words: description.join('; ') };
+    return actions.length === 0 ? undefined : { words: actions.join('; ') };
   }
 
   private async injectNetworkFault(

@@ -376,13 +376,13 @@ export class Clients {
   }
 
   private completeHandshake(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
-    const respond = this.options.hello();
-    if (typeof respond === 'string') throw new KvorumError('UNAVAILABLE', respond);
-    const ids = [undefined, respond.clusterId, ...(respond.earlierIds ?? [])];
+    const own = this.options.hello();
+    if (typeof own === 'string') throw new KvorumError('UNAVAILABLE', own);
+    const ids = [undefined, own.clusterId, ...(own.earlierIds ?? [])];
     if (!ids.includes(hello.clusterId)) {
       throw new KvorumError(
         'IDENTITY',
-        `this node belongs to cluster ${respond.clusterId}, not ${hello.clusterId}`,
+        `this node belongs to cluster ${own.clusterId}, not ${hello.clusterId}`,
       );
     }
     const slot = this.options.connections?.take(client.principal);
@@ -395,7 +395,7 @@ export class Clients {
     client.isHandshakeDone = true;
     client.knowsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
     client.knowsHealth = hello.formatLevelMax >= healthLevel;
-    this.enqueue(client, respond);
+    this.enqueue(client, own);
   }
 
   /**
@@ -518,8 +518,8 @@ export class Clients {
 }
 
 /** The outcome to report for a request whose response cannot be sent. */
-function outcomeWithout(respond: ServerFrame['kind']): Outcome {
+function outcomeWithout(kind: ServerFrame['kind']): Outcome {
   // A mutation may have taken effect already.
-  const changes = respond === 'written' || respond === 'transacted';
-  return changes || respond === 'formatRaised' || respond === 'error' ? 'unknown' : 'none';
+  const changes = kind === 'written' || kind === 'transacted';
+  return changes || kind === 'formatRaised' || kind === 'error' ? 'unknown' : 'none';
 }

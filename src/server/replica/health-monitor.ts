@@ -73,35 +73,35 @@ export class HealthMonitor {
   /** The current warnings. Empty if the member is healthy. */
   get trouble(): string {
     const { raft } = this.context;
-    const description: string[] = [];
-    if (raft.leaderId === undefined) description.push(`no leader: ${this.noLeaderReason()}`);
-    if (this.disk !== 'quick') description.push(this.diskWarning());
+    const warnings: string[] = [];
+    if (raft.leaderId === undefined) warnings.push(`no leader: ${this.noLeaderReason()}`);
+    if (this.disk !== 'quick') warnings.push(this.diskWarning());
     for (const { peer, roundTripMs } of this.highLatencyPeers()) {
-      description.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
+      warnings.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
     }
     for (const [peer, { dialed, from, isReported }] of this.unreachable) {
-      if (isReported) description.push(`node ${peer} is unreachable at ${dialed}, but connects from ${from}`);
+      if (isReported) warnings.push(`node ${peer} is unreachable at ${dialed}, but connects from ${from}`);
     }
-    return description.join('; ');
+    return warnings.join('; ');
   }
 
   /** Explains why there is no leader, as far as this node knows. */
   noLeaderReason(): string {
     const { raft, peers, view, nodeId } = this.context;
-    const description: string[] = [];
+    const reasons: string[] = [];
     if (raft.isCatchingUp)
-      description.push('this node is recovering from disk corruption and cannot be a candidate');
+      reasons.push('this node is recovering from disk corruption and cannot be a candidate');
     const { busyMs } = this;
     if (busyMs > this.slowMs)
-      description.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
+      reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
       const response = raft.voteResponseOf(peer);
       const isUp = peers.isUp(peer);
-      if (!isUp) description.push(`${peer} is not connected`);
-      else if (response !== undefined) description.push(`${peer} ${voteDescriptions[response]}`);
+      if (!isUp) reasons.push(`${peer} is not connected`);
+      else if (response !== undefined) reasons.push(`${peer} ${voteDescriptions[response]}`);
     }
-    return description.length === 0 ? 'an election is about to start' : description.join(', ');
+    return reasons.length === 0 ? 'an election is about to start' : reasons.join(', ');
   }
 
   /** Runs all checks. Call it periodically. */

@@ -101,7 +101,7 @@ export class MemberFaults {
     if (change === 'remove' && !this.mayRemove(machine)) return;
     const replacement = by === undefined ? undefined : machines[by]?.nodeId;
     const address = change === 'move' ? this.newAddress(machine) : undefined;
-    const description = [change, nodeId, replacement, address].filter((word) => word !== undefined).join(' ');
+    const description = [change, nodeId, replacement, address].filter((part) => part !== undefined).join(' ');
     log(`the operator requests: ${description}`);
     this.undecided++;
     this.awaited++;

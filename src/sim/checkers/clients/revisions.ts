@@ -95,13 +95,13 @@ function checkFoundByTransaction(
       fact === undefined ? found[i] === null : isSameRecord(fact, found[i] ?? undefined),
     );
   if (isSame) return;
-  const description = expected.map((fact) =>
+  const expectedReads = expected.map((fact) =>
     fact === undefined ? 'nothing' : `${fact.value}@${fact.revision}`,
   );
   violations.add(
     'readValue',
     client,
-    `${describeOperation(operation)}; according to the store's history, its steps should have read [${description.join(', ')}]`,
+    `${describeOperation(operation)}; according to the store's history, its steps should have read [${expectedReads.join(', ')}]`,
   );
 }
 

@@ -30,7 +30,7 @@ interface Visit {
 export class SessionHijacker {
   private readonly process: VirtualProcess;
   private readonly network: ClientNetwork;
-  private readonly onResponse: (client: string, respond: ServerFrame) => void;
+  private readonly onResponse: (client: string, response: ServerFrame) => void;
   /** The clients whose next write it will intercept, each with the address to send the misuse to. */
   private readonly wanted = new Map<string, () => string>();
   /** For each client, the session header of its last write that used the session id. */
@@ -41,7 +41,7 @@ export class SessionHijacker {
   constructor(
     world: VirtualNetwork,
     seed: number,
-    onResponse: (client: string, respond: ServerFrame) => void,
+    onResponse: (client: string, response: ServerFrame) => void,
   ) {
     const handler: ClientNetworkHandler = {
       onOpen: (link) => this.arrive(link),

@@ -178,11 +178,11 @@ export class VirtualStore {
   private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
     passGates(used, 'read', (release) => {
       for (const { rule } of used) rule.snapshotOpened();
-      const respond = read();
+      const deliver = read();
       this.later(process, this.times.readUsMean, () => {
         for (const { rule } of used) rule.snapshotClosed();
         release();
-        respond();
+        deliver();
       });
     });
   }
