@@ -34,6 +34,9 @@ const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
 const clientEntries = ['src/client/index.ts', 'src/client/internal.ts'];
 const accessFormat = ['model', 'validation', 'encoding'].map((name) => `src/kv/access/${name}.ts`);
+const restoreRules = ['backup/access', 'backup/integrity', 'revision-gaps', 'state-hash'].map(
+  (name) => `src/kv/${name}.ts`,
+);
 
 /** The import table of the architecture page (ARCHITECTURE.md). */
 const importTable: Readonly<Record<string, DirectoryRule>> = {
@@ -52,7 +55,12 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:child_process', 'node:fs', 'node:path', 'node:zlib', 'level', 'classic-level'],
   },
   certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
-  backup: { code: ['base'], types: ['kv'], files: [storeLimits], modules: ['node:zlib'] },
+  backup: {
+    code: ['base'],
+    types: ['kv'],
+    files: [storeLimits, formatLevels, ...restoreRules],
+    modules: ['node:crypto', 'node:fs', 'node:os', 'node:path', 'node:util', 'node:zlib'],
+  },
   legacy: {
     code: ['base', 'kv', 'storage', 'backup'],
     types: ['raft'],

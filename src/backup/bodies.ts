@@ -74,8 +74,7 @@ export interface VersionsRead {
 
 /**
  * Checks that the body holds only complete versions, in order after `before` and not above `revisionMax`.
- * Returns the new progress, or a description of the problem. Allocates nothing per version, because most
- * callers do not need them decoded.
+ * Returns the new progress, or a description of the problem.
  */
 export function checkVersions(
   body: Buffer,

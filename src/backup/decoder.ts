@@ -26,10 +26,6 @@ export type BackupPart =
   | SavedPart
   | { readonly kind: 'end'; readonly totals: BackupTotals };
 
-/** A validated part whose versions are not decoded yet. */
-type CheckedPart =
-  Exclude<BackupPart, { kind: 'versions' }> | { readonly kind: 'versions'; readonly body: Buffer };
-
 /** The frame kinds that may follow each kind. */
 const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
@@ -70,17 +66,15 @@ export class BackupDecoder {
    * `details.offset`, or `FORMAT` for a newer backup. The decoder must not be used after an error.
    */
   *push(bytes: Uint8Array): Generator<BackupPart> {
-    for (const frame of this.frames.push(bytes)) {
-      const part = this.checked(frame);
-      yield part.kind === 'versions' ? { kind: 'versions', versions: decodeVersions(part.body) } : part;
-    }
+    for (const { part } of this.read(bytes)) yield part;
   }
 
-  /** Like `push`, with the same checks, but yields raw frames for a caller that only forwards them. */
-  *check(bytes: Uint8Array): Generator<Frame> {
+  /** Like `push`, but also yields each part's frame, for a caller that forwards it. */
+  *read(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
     for (const frame of this.frames.push(bytes)) {
-      this.checked(frame);
-      yield frame;
+      const part = this.partOf(frame);
+      if (typeof part === 'string') throw corruptBackup(frame.offset, part);
+      yield { frame, part };
     }
   }
 
@@ -89,13 +83,7 @@ export class BackupDecoder {
     this.frames.end();
   }
 
-  private checked(frame: Frame): CheckedPart {
-    const part = this.partOf(frame);
-    if (typeof part === 'string') throw corruptBackup(frame.offset, part);
-    return part;
-  }
-
-  private partOf(frame: Frame): CheckedPart | string {
+  private partOf(frame: Frame): BackupPart | string {
     const { kind } = frame;
     if (!allowedNext[this.last].includes(kind))
       return `unexpected frame order: ${kind} comes after ${this.last}`;
@@ -123,7 +111,7 @@ export class BackupDecoder {
         if (typeof read === 'string') return read;
         this.position = read.position;
         this.totals = read.totals;
-        return { kind, body };
+        return { kind, versions: decodeVersions(body) };
       }
       case 'moments': {
         const revisionTimes = decodeRevisionTimes(body);

@@ -694,7 +694,9 @@ export interface Cluster {
    * Resolves when the first bytes arrive. `timeoutMs` applies to that wait and to each later wait for data.
    *
    * Fails with UNSUPPORTED if no node supports backups; with OVERLOADED or UNAVAILABLE, possibly midway, if
-   * the node cannot continue (start a new backup); and with INVALID_ARGUMENT, TIMEOUT, ABORTED or CLOSED.
+   * the node cannot continue (start a new backup); with CORRUPT, before the last bytes, if the backup could not
+   * be restored; with DISK if verifying it needs more temporary space; and with INVALID_ARGUMENT, TIMEOUT,
+   * ABORTED or CLOSED.
    *
    * @example
    * ```ts

@@ -387,6 +387,11 @@ export interface BackupOptions extends CallOptions {
   readonly currentOnly?: boolean | undefined;
   /** The id of the node to back up from. Default: a follower, if one is connected. */
   readonly from?: string | undefined;
+  /**
+   * Verify while reading that the backup can be restored. Beyond about 400,000 versions, this uses 49 bytes per
+   * version in the system's temporary directory. Default true.
+   */
+  readonly verify?: boolean | undefined;
 }
 
 /** Options of `watch`. */
@@ -567,7 +572,7 @@ export const optionNames = {
     readFrom: true,
     signal: true,
   }),
-  backup: namesOf<BackupOptions>({ currentOnly: true, from: true, ...ofCall }),
+  backup: namesOf<BackupOptions>({ currentOnly: true, from: true, verify: true, ...ofCall }),
   reached: namesOf<CallOptions>(ofCall),
   live: namesOf<LiveOptions>({ ...ofWatched, ...ofCall }),
   changesSince: namesOf<ChangesSinceOptions>({ key: true, limit: true, ...ofSelection, ...ofCall }),

@@ -5,6 +5,7 @@
 // leaves empty.
 
 import type { Revision } from './commands.js';
+import type { HistoryPosition } from './records/schema.js';
 
 /**
  * Revisions are raised in multiples of this number, which is more revisions than a cluster can write in a
@@ -28,6 +29,26 @@ export function roundUpToStep(revision: Revision): Revision {
  */
 export function mayEndGap(revision: Revision): boolean {
   return revision === 1 || (revision > 0 && revision % revisionStep === 0);
+}
+
+/**
+ * Whether `here` may directly follow `position` in history. Any records missing between them must have been
+ * garbage-collected, or their revisions skipped on purpose.
+ */
+export function isNextPosition(
+  position: HistoryPosition,
+  here: HistoryPosition,
+  removedThrough: Revision,
+): boolean {
+  const isSameRevision = here.revision === position.revision && position.revision !== 0;
+  if (isSameRevision) {
+    return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);
+  }
+  if (here.revision <= position.revision) return false;
+  if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
+  // Check the revisions in between, and the earlier records of this revision.
+  const isCompleteBefore = here.revision === position.revision + 1 || here.revision - 1 <= removedThrough;
+  return isCompleteBefore && (here.sub === 0 || here.revision <= removedThrough);
 }
 
 /**

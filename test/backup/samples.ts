@@ -60,6 +60,9 @@ export const versionsOf: fc.Arbitrary<SavedVersion[]> = fc
     });
   });
 
+/** The header of a backup without versions that can be restored. */
+export const emptyHeader: BackupHeader = { ...header, revision: 7, contentHash: '0'.repeat(16) };
+
 export function backupOf(parts: readonly SavedPart[], given = header): Buffer {
   const encoder = new BackupEncoder();
   return Buffer.concat([encoder.begin(given), ...parts.flatMap((part) => encoder.part(part)), encoder.end()]);

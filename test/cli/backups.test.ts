@@ -10,8 +10,9 @@ import type { BackupHeader } from '../../src/client/index.js';
 import { rankingLines } from '../../src/cli/backups/ranking.js';
 import { ranked } from '../../src/backup/ranking.js';
 import { metadataLines, type ReadBackup } from '../../src/cli/backups/description.js';
+import { verify } from '../../src/cli/backups/inspection.js';
 import { save } from '../../src/cli/backups/save.js';
-import { backupOf, header } from '../backup/samples.js';
+import { backupOf, emptyHeader, header } from '../backup/samples.js';
 
 const of = (file: string, facts: Partial<BackupHeader>): ReadBackup => ({
   file,
@@ -69,7 +70,7 @@ test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous 
   const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
   const failing = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, call).mockRejectedValue(full);
   onTestFinished(() => failing.mockRestore());
-  const source = Object.assign(Readable.from([backupOf([])]), { header });
+  const source = Object.assign(Readable.from([backupOf([], emptyHeader)]), { header });
   const { signal } = new AbortController();
   await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject({
     code: 'DISK',
@@ -83,7 +84,7 @@ test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous 
 test('Ctrl-C stops a backup whose source ignores the signal, and leaves no file', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-ended-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  const source = Object.assign(Readable.from([backupOf([])]), { header });
+  const source = Object.assign(Readable.from([backupOf([], emptyHeader)]), { header });
   const options = {
     file: join(directory, 'a'),
     rateLimit: undefined,
@@ -92,4 +93,21 @@ test('Ctrl-C stops a backup whose source ignores the signal, and leaves no file'
   };
   await expect(save(source, options)).rejects.toMatchObject({ name: 'AbortError' });
   expect(readdirSync(directory)).toEqual([]);
+});
+
+test('a backup that cannot be restored keeps the previous backup, and does not verify', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-incomplete-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'daily.backup');
+  writeFileSync(file, 'of yesterday');
+  const withoutKeys = backupOf([], { ...emptyHeader, contentHash: header.contentHash });
+  const source = Object.assign(Readable.from([withoutKeys]), { header });
+  const { signal } = new AbortController();
+  const rejected = { code: 'CORRUPT', message: expect.stringContaining('content hash') as string };
+  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject(
+    rejected,
+  );
+  expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['daily.backup'], 'of yesterday']);
+  writeFileSync(file, withoutKeys);
+  await expect(verify([file], { json: true })).rejects.toMatchObject(rejected);
 });

@@ -117,7 +117,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
   count: { given: [], options: { ...ofSelection, ...ofRead } },
   countWithRevision: { given: [], options: { ...ofSelection, ...ofRead } },
   status: { given: [], options: ofCall },
-  backup: { given: [], options: { currentOnly: 'flag', from: 'name', ...ofCall } },
+  backup: { given: [], options: { currentOnly: 'flag', from: 'name', verify: 'flag', ...ofCall } },
   raiseFormat: { given: [[1, 'count']], options: ofCall },
   txn: { given: [[{ success: [{ put: 'k', value: 'v' }] }, 'options']], options: ofWrite },
   batch: { given: [[[{ put: 'k', value: 'v' }]]], options: ofWrite },

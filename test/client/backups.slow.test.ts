@@ -8,7 +8,7 @@ import { KvorumError } from '../../src/client/index.js';
 import type { SavedVersion } from '../../src/kv/backup/types.js';
 import { openBackup } from '../../src/client/backups/backup.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { backupOf, header } from '../backup/samples.js';
+import { backupOf, emptyHeader, header } from '../backup/samples.js';
 import { Harness } from './harness.js';
 
 /** The versions of a backup that is read to its end. */
@@ -182,9 +182,11 @@ test('ends when it is aborted or abandoned, and frees its slot', async () => {
 });
 
 test('skips nodes of an older version, and reports it when all are older', async () => {
-  const { harness, asked } = givers((nodeId) => (nodeId === 'n3' ? [backupOf([])] : 'UNSUPPORTED'));
+  const { harness, asked } = givers((nodeId) =>
+    nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'UNSUPPORTED',
+  );
   const backup = await after(harness, openBackup(harness.engine, {}, 10_000));
-  expect(backup).toMatchObject({ header });
+  expect(backup).toMatchObject({ header: emptyHeader });
   expect(asked.at(-1)).toBe('n3');
   const old = givers(() => 'UNSUPPORTED');
   const error = await after(old.harness, openBackup(old.harness.engine, {}, 10_000));
@@ -193,7 +195,7 @@ test('skips nodes of an older version, and reports it when all are older', async
 });
 
 test('a truncated or malformed backup never passes as complete', async () => {
-  const whole = backupOf([]);
+  const whole = backupOf([], emptyHeader);
   const { harness } = givers(() => [whole.subarray(0, -1)]);
   const backup = (await after(harness, openBackup(harness.engine, {}, 10_000))) as Backup;
   await backup.next();
@@ -201,4 +203,21 @@ test('a truncated or malformed backup never passes as complete', async () => {
   const strange = givers(() => [Buffer.from('something else, and long enough to be looked at')]);
   const error = await after(strange.harness, openBackup(strange.harness.engine, {}, 10_000));
   expect(codeOf(error)).toBe('CORRUPT');
+});
+
+test('a backup that lacks keys fails before its last bytes, unless verification is off', async () => {
+  const { harness } = givers(() => [backupOf([], header)]);
+  const open = async (options: BackupOptions): Promise<Backup> =>
+    (await after(harness, openBackup(harness.engine, options, 10_000))) as Backup;
+  expect(codeOf(await after(harness, (await open({})).next()))).toBe('CORRUPT');
+  expect(await after(harness, read(await open({ verify: false })))).toEqual([]);
+});
+
+test('closing the client fails a backup that has not ended', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  await fill(kv, 2_100);
+  const backup = await kv.backup();
+  await kv.close();
+  await expect(read(backup)).rejects.toMatchObject({ code: 'CLOSED' });
 });

@@ -46,7 +46,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP4',
     'retention trusts the name of a file',
-    [directory, 'this.isOwn(name, header) && ++count', '++count'],
+    [directory, ' || !this.isOwn(name, header)) continue', ') continue'],
     retention,
   ),
   mutant(
@@ -58,7 +58,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP6',
     'a scheduled backup is not verified',
-    [directory, "readBackup(partial, 'all', step)", "readBackup(partial, 'header', step)"],
+    [directory, 'this.verify(partial, step)', 'readHeader(partial)'],
     ofSchedule('a backup that fails verification gets no name, and a corrupt one is not the newest'),
   ),
   mutant(

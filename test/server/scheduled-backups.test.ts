@@ -1,18 +1,18 @@
 // Scheduled backups: what may be deleted from their directory, and how the scheduler handles time and failures.
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, test, vi } from 'vitest';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import { BackupDirectory, type StoredBackup } from '../../src/server/backup/backup-directory.js';
 import { BackupScheduler } from '../../src/server/backup/scheduler.js';
 import { backupScheduleOf } from '../../src/server/config/backup.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
-import { header } from '../backup/samples.js';
+import { emptyHeader as header } from '../backup/samples.js';
 import { VirtualTime } from './snapshot-world.js';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-scheduled-'));
@@ -58,9 +58,31 @@ describe('the directory', () => {
     const [good, bad] = [await save(1_000), await save(2_000)];
     const truncated = Readable.from(framesOf({ savedMs: 3_000 }).slice(0, 1));
     await expect(backups.save(truncated, step)).rejects.toMatchObject({ code: 'CORRUPT' });
+    const withoutKeys = Readable.from(framesOf({ savedMs: 3_000, contentHash: '1'.repeat(16) }));
+    await expect(backups.save(withoutKeys, step)).rejects.toThrow('content hash');
     expect(readdirSync(path)).toEqual([basename(good.file), basename(bad.file)]);
     writeFileSync(bad.file, readFileSync(bad.file).subarray(0, -1));
     expect((await backups.newest(5_000, step))?.file).toBe(good.file);
+  });
+
+  test('retention does not count a backup that cannot be restored', async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups, save } = directoryAt(path);
+    const [oldest, good, bad, newest] = [
+      await save(1_000),
+      await save(2_000),
+      await save(3_000),
+      await save(4_000),
+    ];
+    // As an older release saves them: without verifying the content.
+    writeFileSync(good.file, readFileSync(good.file));
+    writeFileSync(bad.file, Buffer.concat(framesOf({ savedMs: 3_000, contentHash: '1'.repeat(16) })));
+    await backups.prune(newest, 2, step);
+    expect([oldest, good, bad].map(({ file }) => existsSync(file))).toEqual([false, true, true]);
+    // A verified backup is not read again, so there is one step per file.
+    const counted = vi.fn(step);
+    await backups.prune(await save(5_000), 2, counted);
+    expect([readdirSync(path).length, counted.mock.calls.length]).toEqual([2, 4]);
   });
 
   test("a backup does not take the last space of the node's own disk", async () => {

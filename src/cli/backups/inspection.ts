@@ -4,6 +4,7 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { BackupDecoder } from '../../backup/decoder.js';
+import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../client/index.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
@@ -21,7 +22,7 @@ export interface VerifyFlags extends InspectFlags {
   readonly rehearse?: string;
 }
 
-/** Verifies the checksums of each file. With `rehearse`, also test-restores it in that directory. */
+/** Verifies that each file can be restored. With `rehearse`, also restores it in that directory. */
 export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse: dryRun } = flags;
   if (dryRun !== undefined && !existsSync(dryRun)) {
@@ -32,7 +33,7 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   const whole: ReadBackup[] = [];
   for (const file of files) {
     try {
-      const backup = await readBackup(file, true, !json);
+      const backup = await verifyFile(file, dryRun, !json);
       if (dryRun !== undefined && !(await dryRunIn(dryRun, file, json))) return;
       whole.push(backup);
     } catch (error) {
@@ -92,7 +93,7 @@ function bytesOf(file: string): AsyncIterable<Uint8Array> {
 /** Reads only the header of each file. */
 export async function inspect(files: readonly string[], { json = false }: InspectFlags): Promise<void> {
   const backups: ReadBackup[] = [];
-  for (const file of files) backups.push(await readBackup(file, false, false));
+  for (const file of files) backups.push(await readHeader(file));
   await printBackups(backups, json);
 }
 
@@ -108,29 +109,42 @@ async function printBackups(backups: readonly ReadBackup[], json: boolean): Prom
   }
 }
 
-/** Reads the header, or with `readsAll` the entire file. Throws `CORRUPT` or `FORMAT` with the file name. */
-async function readBackup(file: string, readsAll: boolean, isShown: boolean): Promise<ReadBackup> {
+/** Throws `CORRUPT` or `FORMAT` with the file name. */
+async function readHeader(file: string): Promise<ReadBackup> {
   const bytes = await sizeOf(file);
   const decoder = new BackupDecoder();
-  const detail = (): string => `${bar(decoder.bytesRead, bytes)} ${formatBytes(decoder.bytesRead)}`;
-  const progress = isShown ? new Progress(`reading ${file}`, detail) : undefined;
-  let found: Pick<ReadBackup, 'header' | 'totals'> | undefined;
   try {
     for await (const chunk of bytesOf(file)) {
-      for (const part of decoder.push(chunk)) {
-        if (part.kind === 'header') found = { header: part.header, totals: undefined };
-        else if (part.kind === 'end' && found !== undefined) found = { ...found, totals: part.totals };
-        if (found !== undefined && !readsAll) return { file, bytes, ...found };
-      }
+      const [part] = decoder.push(chunk);
+      if (part?.kind === 'header') return { file, bytes, header: part.header, totals: undefined };
     }
     decoder.end();
   } catch (error) {
     throw withFileName(file, error);
+  }
+  throw new Error('the backup was read to its end without a header');
+}
+
+/** Throws like `readHeader`. `directory` holds the temporary file of a large backup. */
+async function verifyFile(
+  file: string,
+  directory: string | undefined,
+  isShown: boolean,
+): Promise<ReadBackup> {
+  const bytes = await sizeOf(file);
+  const verifier = new BackupVerifier({ directory, checksFormatLevel: true });
+  const read = verifier.progress;
+  const detail = (): string => `${bar(read.bytesRead, bytes)} ${formatBytes(read.bytesRead)}`;
+  const progress = isShown ? new Progress(`reading ${file}`, detail) : undefined;
+  try {
+    for await (const chunk of bytesOf(file)) await verifier.push(chunk);
+    return { file, bytes, header: verifier.end(), totals: read.found };
+  } catch (error) {
+    throw withFileName(file, error);
   } finally {
     progress?.end();
+    await verifier.close();
   }
-  if (found === undefined) throw new Error('the backup was read to its end without a header');
-  return { file, bytes, ...found };
 }
 
 async function sizeOf(file: string): Promise<number> {

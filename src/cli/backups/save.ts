@@ -1,13 +1,13 @@
 // `kvorum backup save`: writes a backup of a running node, or of a stopped node's data directory, to a file
-// or stdout. The bytes are verified as they are written, and the file appears atomically.
+// or stdout. The file appears atomically, and only if the backup can be restored.
 
 import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { dirname, join, resolve } from 'node:path';
+import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import type { BackupTotals } from '../../backup/bodies.js';
-import { BackupDecoder } from '../../backup/decoder.js';
 import { BackupCompressor } from '../../backup/compressor.js';
+import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
 import { jsonOf } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -45,7 +45,7 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
   let saved: Saved;
   try {
-    saved = await copy(source, write, options);
+    saved = await copy(source, write, isFile ? dirname(path) : undefined, options);
     await target?.finish();
   } catch (error) {
     await target?.discard();
@@ -107,15 +107,16 @@ interface Saved {
 async function copy(
   source: BackupSource,
   write: (bytes: Uint8Array) => Promise<void>,
+  directory: string | undefined,
   { rateLimit, json, signal }: SaveOptions,
 ): Promise<Saved> {
-  const decoder = new BackupDecoder();
+  const verifier = new BackupVerifier({ directory, step: () => nextTick(undefined, { signal }) });
+  const read = verifier.progress;
   const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
   let bytes = 0;
-  const detail = (): string =>
-    `${bar(decoder.revisionRead, header.revision)} ${formatBytes(decoder.bytesRead)}`;
+  const detail = (): string => `${bar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
   const progress = json
     ? undefined
     : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
@@ -123,21 +124,22 @@ async function copy(
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
-      for (const frame of decoder.check(given)) {
+      for await (const frame of verifier.check(given)) {
         for (const packed of await packer.pack(frame)) {
           await write(packed);
           bytes += packed.length;
         }
       }
       if (rateLimit === undefined) continue;
-      const aheadMs = (1_000 * decoder.bytesRead) / rateLimit - (performance.now() - startedMs);
+      const aheadMs = (1_000 * read.bytesRead) / rateLimit - (performance.now() - startedMs);
       if (aheadMs > 1) await sleep(aheadMs, undefined, { signal });
     }
-    decoder.end();
+    verifier.end();
   } finally {
     progress?.end();
+    await verifier.close();
   }
-  return { bytes, totals: decoder.found };
+  return { bytes, totals: read.found };
 }
 
 /**

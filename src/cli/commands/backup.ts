@@ -77,7 +77,8 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
     }
     if (dataDir !== undefined) return saveDirectory(dataDir, currentOnly === true, options);
     return withClient(flags, async (client) => {
-      await using source = await client.backup({ from, currentOnly, timeoutMs, signal });
+      // `save` verifies the backup itself, with its temporary file next to the output.
+      await using source = await client.backup({ from, currentOnly, verify: false, timeoutMs, signal });
       await save(source, options);
     });
   });

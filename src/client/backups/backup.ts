@@ -15,6 +15,7 @@ import { retryActionFor } from '../engine/retry-policy.js';
 import type { BackupOptions } from '../options.js';
 import { doneResult, PendingReads } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
+import { VerifiedBackup } from './verified-backup.js';
 import { showFields } from '../printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
@@ -24,7 +25,7 @@ const retryMsMax = 500;
 /** Resolves when the first bytes have arrived. Rejects as `Kvorum.backup` does. */
 export function openBackup(
   engine: ClientEngine,
-  { currentOnly, from, timeoutMs, signal }: BackupOptions,
+  { currentOnly, from, verify, timeoutMs, signal }: BackupOptions,
   defaultTimeoutMs: number,
 ): Promise<Backup> {
   const request: BackupRequest = {
@@ -33,7 +34,11 @@ export function openBackup(
     idleTimeoutMs: timeoutOf(timeoutMs, defaultTimeoutMs),
     signal: signalOf(signal),
   };
-  return new Promise((resolve, reject) => new OpenBackup(engine, request, { resolve, reject }).begin());
+  const isVerified = verify === undefined || flagOf(verify, 'verify');
+  return new Promise((resolve, reject) => {
+    const opened = (backup: Backup): void => resolve(isVerified ? new VerifiedBackup(backup) : backup);
+    new OpenBackup(engine, request, { resolve: opened, reject }).begin();
+  });
 }
 
 function nodeOf(value: unknown): string | undefined {

@@ -3,13 +3,11 @@
 // and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
 // from release a046669 (`keepsRevisions`) keeps the revision numbers.
 //
-// An incomplete backup never produces a store. Version numbers reveal gaps in a key's history, and the
-// content hash reveals any other missing record.
+// An incomplete backup never produces a store (integrity.ts).
 
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
-import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
 import { noSkipLinks, skipsOf } from '../records/skip-list.js';
@@ -27,13 +25,14 @@ import {
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, newestOf } from '../records/version-record.js';
-import { lossMarginMin, marginAfterLoss, mayEndGap, revisionStep } from '../revision-gaps.js';
+import { lossMarginMin, marginAfterLoss, revisionStep } from '../revision-gaps.js';
 import { pushHead, type KeyChange } from '../snapshot/writer.js';
-import { ContentHash, hashDeletion, hashHex, hashRecord } from '../state-hash.js';
+import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
 import { hashTableRecord } from '../tables/table.js';
 import { restoredAccessRecord } from './access.js';
+import { checkContent, checkState, followsVersion, hashSavedVersion, incompleteBackup } from './integrity.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -121,9 +120,7 @@ export class RestoreWriter {
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
     this.revision = saved.revision + this.raisedBy;
     this.supersededBytes = saved.supersededBytes;
-    if (this.revision + revisionsRaisedByMin > Number.MAX_SAFE_INTEGER || saved.index === 0) {
-      throw incompleteBackup(`entry ${saved.index} and revision ${saved.revision} are not valid`);
-    }
+    checkState(saved, this.raisedBy);
   }
 
   /** The estimated size of the pending batch. */
@@ -207,18 +204,9 @@ export class RestoreWriter {
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
 
-  private takeVersion({
-    revision,
-    sub,
-    key,
-    deleted,
-    value,
-    createRevision,
-    version,
-    leaseId,
-  }: SavedVersion): void {
+  private takeVersion(saved: SavedVersion): void {
+    const { revision, sub, key, deleted, value, createRevision, version, leaseId } = saved;
     this.lastRevision = revision;
-    const hash = deleted ? none : hashRecord(key, value, createRevision, revision, version, leaseId);
     // The fields are listed one by one, because object spread is ten times slower and this runs for every
     // version.
     const raised: SavedVersion = {
@@ -231,7 +219,7 @@ export class RestoreWriter {
       version,
       leaseId,
     };
-    this.write(raised, hash);
+    this.write(raised, hashSavedVersion(saved));
   }
 
   /**
@@ -243,7 +231,8 @@ export class RestoreWriter {
     const known = this.changes.get(key);
     const before = known === undefined ? this.storedHead(saved) : known.before;
     const replaced = known === undefined ? before : known.head;
-    if (!this.follows(saved, replaced)) throw incompleteBackup(`a version of key ${nameOf(key)} is missing`);
+    if (!followsVersion(saved, replaced, this.compactedRevision))
+      throw incompleteBackup(`a version of key ${nameOf(key)} is missing`);
     if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
     const milestones = replaced?.milestones ?? noSkipLinks;
@@ -278,16 +267,6 @@ export class RestoreWriter {
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.bytes += record.length + key.length;
     this.changes.set(key, { before, head: newestOf(next, milestones), savedHash });
-  }
-
-  /** Whether the version directly follows the key's current head. */
-  private follows({ deleted, revision, createRevision, version }: SavedVersion, replaced?: Head): boolean {
-    const isLive = replaced?.deleted === false;
-    if (deleted) return isLive;
-    // Compacted history may have gaps. There, only the final state of the key matters.
-    if (revision <= this.compactedRevision) return true;
-    if (!isLive) return version === 1 && createRevision === revision;
-    return version === replaced.version + 1 && createRevision === replaced.createRevision;
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
@@ -342,17 +321,7 @@ export class RestoreWriter {
   /** Verifies the backup's revision and content hash after its last part. */
   private endVersions(): void {
     const { saved, savedContent, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
-    const found = hashHex(savedContent.high, savedContent.low);
-    const isRaised = mayEndGap(saved.revision);
-    const hasLastRevision =
-      lastRevision === saved.revision || saved.revision <= saved.compactedRevision || isRaised;
-    if (!hasLastRevision || found !== saved.contentHash) {
-      throw incompleteBackup(
-        hasLastRevision
-          ? `its keys have content hash ${found}, expected ${saved.contentHash}`
-          : `it ends at revision ${lastRevision}, expected ${saved.revision}`,
-      );
-    }
+    checkContent(saved, lastRevision, savedContent);
     this.isComplete = true;
     // The revisions that delete leased keys get the time of the restore.
     if (this.leased.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
@@ -370,8 +339,4 @@ const deletion = {
 
 function nameOf(key: ByteString): string {
   return JSON.stringify(key.slice(0, 100));
-}
-
-function incompleteBackup(what: string): KvorumError {
-  return new KvorumError('CORRUPT', `the backup is incomplete or corrupt: ${what}`);
 }

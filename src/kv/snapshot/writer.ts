@@ -34,7 +34,7 @@ import {
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
-import { mayEndGap } from '../revision-gaps.js';
+import { isNextPosition, mayEndGap } from '../revision-gaps.js';
 import { ContentHash, hashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { kindOf, orderedKinds, type TableKinds } from '../tables/index.js';
@@ -315,7 +315,7 @@ function versionAfter(
 ): Version {
   const here = positionOf(storeKey);
   if (here === undefined) throw unexpectedRecord(storeKey, 'is not a history record');
-  if (!isNext(position, here, removedThrough)) {
+  if (!isNextPosition(position, here, removedThrough)) {
     throw unexpectedRecord(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
   }
   const version = decodeReceived(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
@@ -328,22 +328,6 @@ function versionAfter(
   const isEmpty = version.valueBytes + version.createRevision + version.version + version.leaseId === 0;
   if (version.deleted && !isEmpty) throw unexpectedRecord(storeKey, 'is a tombstone but has value fields');
   return version;
-}
-
-/**
- * Whether `here` may directly follow `position` in history. Any records missing between them must have been
- * garbage-collected, or their revisions skipped on purpose (revision-gaps.ts).
- */
-function isNext(position: HistoryPosition, here: HistoryPosition, removedThrough: Revision): boolean {
-  const isSameRevision = here.revision === position.revision && position.revision !== 0;
-  if (isSameRevision) {
-    return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);
-  }
-  if (here.revision <= position.revision) return false;
-  if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
-  // Check the revisions in between, and the earlier records of this revision.
-  const isCompleteBefore = here.revision === position.revision + 1 || here.revision - 1 <= removedThrough;
-  return isCompleteBefore && (here.sub === 0 || here.revision <= removedThrough);
 }
 
 /** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */

@@ -1,17 +1,17 @@
 // One node's scheduled backups in a directory that may hold other files too. A backup gets its name only after
 // it was synced, read back and verified. A file is deleted only if both its name and its header identify it as
-// a scheduled backup of this node and cluster.
+// a scheduled backup of this node and cluster, and enough newer backups are verified.
 //
 // File operations run one at a time, so a hung directory occupies one thread of the pool that the node shares.
 
 import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat, statfs, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BackupCompressor } from '../../backup/compressor.js';
 import { BackupDecoder } from '../../backup/decoder.js';
 import { FrameReader } from '../../backup/frames.js';
 import type { BackupHeader } from '../../backup/header.js';
-import { defined } from '../../base/assert.js';
+import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../base/errors.js';
 import { mebibyte } from '../../base/settings.js';
 
@@ -53,7 +53,7 @@ export class BackupDirectory {
   async newest(untilMs: number, step: Step): Promise<StoredBackup | undefined> {
     for (const name of await this.namesThrough(this.nameAt(untilMs))) {
       const file = join(this.options.directory, name);
-      const header = await readBackup(file, 'all', step).catch(ignoreInvalid);
+      const header = await this.verify(file, step).catch(ignoreInvalid);
       if (header !== undefined && this.isOwn(name, header)) return { file, header };
     }
     return undefined;
@@ -67,7 +67,8 @@ export class BackupDirectory {
     await rm(partial, { force: true });
     try {
       await this.write(partial, source, step);
-      const header = await readBackup(partial, 'all', step);
+      const header = await this.verify(partial, step);
+      await markVerified(partial, header);
       const file = join(directory, this.nameAt(header.savedMs));
       await rename(partial, file);
       await syncDirectory(directory);
@@ -81,15 +82,42 @@ export class BackupDirectory {
   }
 
   /**
-   * Keeps `newest` and the `keep - 1` backups before it. Backups with a later date, from a clock that was
-   * wrong, neither count nor are deleted.
+   * Keeps `newest` and the `keep - 1` verified backups before it, and deletes the older ones. An invalid backup
+   * does not count, so it never displaces a valid one. Backups with a later date, from a clock that was wrong,
+   * neither count nor are deleted.
    */
   async prune(newest: StoredBackup, keep: number, step: Step): Promise<void> {
+    const names = await this.namesThrough(this.nameAt(newest.header.savedMs));
+    if (names.length <= keep) return;
     let count = 0;
-    for (const name of await this.namesThrough(this.nameAt(newest.header.savedMs))) {
+    for (const name of names) {
       const file = join(this.options.directory, name);
-      const header = await readBackup(file, 'header', step).catch(ignoreInvalid);
-      if (header !== undefined && this.isOwn(name, header) && ++count > keep) await rm(file, { force: true });
+      await step();
+      const header = await readHeader(file).catch(ignoreInvalid);
+      if (header === undefined || !this.isOwn(name, header)) continue;
+      if (count >= keep) await rm(file, { force: true });
+      else if (file === newest.file || (await this.isRestorable(file, header, step))) count++;
+    }
+  }
+
+  /** Reads the file only if it has changed since it was verified, or an older release has saved it. */
+  private async isRestorable(file: string, header: BackupHeader, step: Step): Promise<boolean> {
+    const stats = await stat(file).catch(ignoreInvalid);
+    if (stats?.mtimeMs === verifiedMarkMs(header)) return true;
+    if ((await this.verify(file, step).catch(ignoreInvalid)) === undefined) return false;
+    await markVerified(file, header);
+    return true;
+  }
+
+  /** Verifies the file as `kvorum backup verify` does. Rejects with `CORRUPT` or `FORMAT` if it is invalid. */
+  private async verify(path: string, step: Step): Promise<BackupHeader> {
+    const { directory } = this.options;
+    const verifier = new BackupVerifier({ directory, step, checkFreeSpace: () => this.checkFreeSpace() });
+    try {
+      for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) await verifier.push(chunk);
+      return verifier.end();
+    } finally {
+      await verifier.close();
     }
   }
 
@@ -153,19 +181,28 @@ export class BackupDirectory {
   }
 }
 
-/** Verifies the header, or the whole file as `kvorum backup verify` does. Rejects with `CORRUPT` or `FORMAT`. */
-async function readBackup(path: string, extent: 'header' | 'all', step: Step): Promise<BackupHeader> {
+/** Rejects with `CORRUPT` or `FORMAT`. Resolves with `undefined` if the file ends before its header does. */
+async function readHeader(path: string): Promise<BackupHeader | undefined> {
   const decoder = new BackupDecoder();
-  let header: BackupHeader | undefined;
   for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) {
-    for (const part of decoder.push(chunk)) {
-      await step();
-      if (part.kind === 'header') header = part.header;
-      if (header !== undefined && extent === 'header') return header;
-    }
+    const [part] = decoder.push(chunk);
+    if (part?.kind === 'header') return part.header;
   }
-  decoder.end();
-  return defined(header, 'the header of a complete backup');
+  return undefined;
+}
+
+/**
+ * The modification time that marks a file as verified. It lies just before the backup began, so any write
+ * removes the mark. It is a whole number of two seconds, which every file system can store.
+ */
+function verifiedMarkMs({ savedMs }: BackupHeader): number {
+  return Math.max(0, savedMs - (savedMs % 2_000) - 2_000);
+}
+
+async function markVerified(path: string, header: BackupHeader): Promise<void> {
+  const time = new Date(verifiedMarkMs(header));
+  // A file without the mark is only verified again.
+  await utimes(path, time, time).catch(() => undefined);
 }
 
 /** A file that is corrupt, unreadable or gone is not a backup, and must not prevent the next one. */

@@ -1,0 +1,118 @@
+// Scratch storage for blocks of one size: the first in memory, the rest in a temporary file. The file is
+// unlinked as soon as it is open, so not even a killed process leaves it behind.
+
+import { randomUUID } from 'node:crypto';
+import { close, open, read, unlink, write } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { KvorumError } from '../base/errors.js';
+import { mebibyte } from '../base/settings.js';
+
+export interface SpoolOptions {
+  /** Where to create the file. The system's temporary directory is the default and the fallback. */
+  readonly directory?: string | undefined;
+  /** The bytes to keep in memory before a file is created. Default 16 MiB. */
+  readonly memoryBytesMax?: number | undefined;
+  /** Awaited before the file grows, at least once per 8 MiB. It rejects if the disk has too little space. */
+  readonly checkFreeSpace?: (() => Promise<void>) | undefined;
+}
+
+const memoryBytesDefault = 16 * mebibyte;
+/** The limit in memory if no directory is writable, as in a container with a read-only file system. */
+const fallbackBytesMax = 512 * mebibyte;
+const checkpointBytes = 8 * mebibyte;
+
+/** Calls must not overlap, and the spool must be closed. */
+export class BlockSpool {
+  private readonly blockBytes: number;
+  private readonly options: SpoolOptions;
+  private inMemory: Buffer[] = [];
+  private fileBlocks = 0;
+  private uncheckedBytes = Infinity;
+  private file: { readonly descriptor: number; readonly directory: string } | undefined;
+  /** Why no file could be created. */
+  private openFailure: Error | undefined;
+
+  constructor(blockBytes: number, options: SpoolOptions) {
+    this.blockBytes = blockBytes;
+    this.options = options;
+  }
+
+  /** Stores a block, which must not change afterwards, and returns its number. Rejects with `DISK`. */
+  async append(block: Buffer): Promise<number> {
+    const { blockBytes, inMemory } = this;
+    const { memoryBytesMax = memoryBytesDefault, checkFreeSpace } = this.options;
+    const memoryBytes = inMemory.length * blockBytes;
+    if (memoryBytes >= memoryBytesMax && this.file === undefined && this.openFailure === undefined) {
+      await this.createFile();
+    }
+    if (this.file === undefined) {
+      if (memoryBytes >= fallbackBytesMax) throw this.diskError(this.openFailure);
+      return inMemory.push(block) - 1;
+    }
+    if ((this.uncheckedBytes += blockBytes) > checkpointBytes) {
+      this.uncheckedBytes = blockBytes;
+      await checkFreeSpace?.();
+    }
+    await this.transfer(write, block, this.fileBlocks);
+    return inMemory.length + this.fileBlocks++;
+  }
+
+  /** Rejects with `DISK`. */
+  async read(number: number): Promise<Buffer> {
+    const kept = this.inMemory[number];
+    if (kept !== undefined) return kept;
+    const block = Buffer.allocUnsafe(this.blockBytes);
+    await this.transfer(read, block, number - this.inMemory.length);
+    return block;
+  }
+
+  async close(): Promise<void> {
+    const { file } = this;
+    this.inMemory = [];
+    this.file = undefined;
+    // The contents are no longer needed, so a failure loses nothing.
+    if (file !== undefined) await promisify(close)(file.descriptor).catch(() => undefined);
+  }
+
+  private async createFile(): Promise<void> {
+    for (const directory of new Set([this.options.directory ?? tmpdir(), tmpdir()])) {
+      const path = join(directory, `kvorum-verify-${randomUUID()}.partial`);
+      try {
+        this.file = { descriptor: await promisify(open)(path, 'wx+', 0o600), directory };
+        await promisify(unlink)(path);
+      } catch (error) {
+        this.openFailure = error as Error;
+      }
+      if (this.file !== undefined) return;
+    }
+  }
+
+  private async transfer(call: Transfer, block: Buffer, position: number): Promise<void> {
+    const { descriptor = -1 } = this.file ?? {};
+    for (let at = 0; at < block.length;) {
+      at += await new Promise<number>((resolve, reject) => {
+        call(descriptor, block, at, block.length - at, position * block.length + at, (error, bytes) => {
+          if (error === null && bytes > 0) resolve(bytes);
+          else reject(this.diskError(error ?? new Error('the file is truncated')));
+        });
+      });
+    }
+  }
+
+  private diskError(cause: Error | undefined): KvorumError {
+    const directory = this.file?.directory ?? tmpdir();
+    const message = `verifying the backup needs a temporary file in ${directory}: ${cause?.message}; free some space there, or set TMPDIR`;
+    return new KvorumError('DISK', message, { cause });
+  }
+}
+
+type Transfer = (
+  descriptor: number,
+  buffer: Buffer,
+  offset: number,
+  length: number,
+  position: number,
+  done: (error: Error | null, bytes: number) => void,
+) => void;

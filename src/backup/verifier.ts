@@ -1,0 +1,124 @@
+// Verifies that a backup can be restored, without building a store and in bounded memory. It adds the rules of a
+// restore (kv/backup/integrity.ts) to the decoder's checksums and totals. It also checks what a restored
+// cluster needs later: history without gaps, which a snapshot for another member requires, and revision
+// timestamps without duplicates, which loading the store requires.
+
+import { assertNever, defined } from '../base/assert.js';
+import type { ByteString } from '../base/bytes.js';
+import { restoredAccessRecord } from '../kv/backup/access.js';
+import { checkContent, checkState, incompleteBackup } from '../kv/backup/integrity.js';
+import type { SavedVersion } from '../kv/backup/types.js';
+import { checkKnownLevel, thisSoftware } from '../kv/format-level.js';
+import type { HistoryPosition } from '../kv/records/schema.js';
+import { isNextPosition, lossMarginMin } from '../kv/revision-gaps.js';
+import { BackupDecoder, type BackupPart } from './decoder.js';
+import type { Frame } from './frames.js';
+import type { BackupHeader } from './header.js';
+import { KeyHistories, type KeyHistoriesOptions } from './key-histories.js';
+
+export interface VerifierOptions extends KeyHistoriesOptions {
+  /**
+   * Rejects a format level that this release cannot restore. Off by default, so that a client can save the
+   * backup of a newer cluster.
+   */
+  readonly checksFormatLevel?: boolean;
+}
+
+/** Calls must not overlap, and the verifier must be closed. It must not be used after an error. */
+export class BackupVerifier {
+  private readonly options: VerifierOptions;
+  private readonly decoder = new BackupDecoder();
+  private readonly histories: KeyHistories;
+  private header: BackupHeader | undefined;
+  private position: HistoryPosition = { revision: 0, sub: 0 };
+  private lastAccessKey: ByteString = '';
+  private lastTimedRevision = -1;
+
+  constructor(options: VerifierOptions = {}) {
+    this.options = options;
+    this.histories = new KeyHistories(options);
+  }
+
+  get progress(): Pick<BackupDecoder, 'bytesRead' | 'revisionRead' | 'found'> {
+    return this.decoder;
+  }
+
+  /**
+   * Takes the next bytes of the file and yields the frames that they complete. The end frame is yielded only if
+   * the whole backup is valid, so a copy of an invalid backup is visibly truncated. Rejects with `CORRUPT`,
+   * `FORMAT`, or `DISK` for the temporary file.
+   */
+  async *check(bytes: Uint8Array): AsyncGenerator<Frame, void> {
+    for (const { frame, part } of this.decoder.read(bytes)) {
+      await this.take(part);
+      yield frame;
+    }
+  }
+
+  /** Like `check`, for a caller that does not need the frames. Awaits the option `step` after each. */
+  async push(bytes: Uint8Array): Promise<void> {
+    for (const { part } of this.decoder.read(bytes)) {
+      await this.take(part);
+      await this.options.step?.();
+    }
+  }
+
+  /** Signals the end of the file, and returns the header. Throws `CORRUPT` if the backup is truncated. */
+  end(): BackupHeader {
+    this.decoder.end();
+    return this.state;
+  }
+
+  close(): Promise<void> {
+    return this.histories.close();
+  }
+
+  private get state(): BackupHeader {
+    return defined(this.header, 'the header, which is the first frame');
+  }
+
+  private async take(part: BackupPart): Promise<void> {
+    switch (part.kind) {
+      case 'header':
+        this.header = part.header;
+        if (this.options.checksFormatLevel === true) {
+          checkKnownLevel(part.header.formatLevel, thisSoftware, 'the backup has');
+        }
+        return checkState(part.header, part.header.keepsRevisions === true ? 0 : lossMarginMin);
+      case 'access':
+        for (const item of part.items)
+          this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
+        return;
+      case 'versions':
+        this.checkPositions(part.versions);
+        return await this.histories.add(part.versions);
+      case 'moments':
+        for (const { revision } of part.moments) {
+          if (revision <= this.lastTimedRevision) {
+            throw incompleteBackup(`the timestamp of revision ${revision} is out of order`);
+          }
+          this.lastTimedRevision = revision;
+        }
+        return;
+      case 'end': {
+        const content = await this.histories.replay(this.state.compactedRevision);
+        return checkContent(this.state, this.position.revision, content);
+      }
+      default:
+        return assertNever(part);
+    }
+  }
+
+  private checkPositions(versions: readonly SavedVersion[]): void {
+    const { compactedRevision } = this.state;
+    for (const version of versions) {
+      const { revision, sub } = this.position;
+      if (!isNextPosition(this.position, version, compactedRevision)) {
+        throw incompleteBackup(
+          `history is missing between ${revision}.${sub} and ${version.revision}.${version.sub}`,
+        );
+      }
+      this.position = version;
+    }
+  }
+}
