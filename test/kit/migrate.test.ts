@@ -1,6 +1,6 @@
 // Migrations: order, exactly once, resuming, dry runs and lists that disagree with what is applied.
 
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
 import { migrate, type Migration } from '../../src/kit/index.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
@@ -163,3 +163,98 @@ test.for(['another process has taken over', 'a restore has undone the migration 
       expect(await ran(kv)).toBe('ab');
     }),
 );
+
+test('a process waits only for its own list, while a newer release goes on', () =>
+  withNode(async (kv, cluster) => {
+    const [first, second] = [new Gate(), new Gate()];
+    const a: Migration = { id: 'a', up: () => first.wait() };
+    const newer = migrate(cluster.client(), 'm/', [a, { id: 'b', up: () => second.wait() }]);
+    await cluster.waitFor(() => first.isAwaited);
+    const waiting = migrate(kv, 'm/', [a]);
+    const different = errorOf(migrate(kv, 'm/', [step('x')]));
+    await cluster.waitFor(async () => (await kv.count({ prefix: 'm/lock/' })) === 3);
+    first.open();
+    const nothing = { applied: [], pending: [] };
+    expect([await waiting, await migrate(kv, 'm/', [a])]).toEqual([nothing, nothing]);
+    expect((await different).code).toBe('CONFLICT');
+    await expect(migrate(kv, 'm/', [a], { ttlMs: 1 })).rejects.toThrow('ttlMs');
+    await cluster.waitFor(async () => (await kv.count({ prefix: 'm/lock/' })) === 1);
+    second.open();
+    expect((await newer).applied).toEqual(['a', 'b']);
+  }));
+
+describe('a half-done migration that was corrected', () => {
+  /** Counts the visits of each key below the prefixes, and fails at `failsAt`. */
+  const visiting = (prefixes: string[], more: Partial<Migration> = {}, failsAt = ''): Migration => ({
+    id: 'visit',
+    async up({ each }) {
+      for (const prefix of prefixes) {
+        await each({ prefix }, ({ keyText }, { tx }) => {
+          if (keyText === failsAt) throw new Error('interrupted');
+          tx.increment(keyText);
+        }).catch(() => undefined);
+      }
+    },
+    ...more,
+  });
+
+  /** The visits of a/1, b/1, z/1, and of the first and last user. */
+  async function visits(kv: Kvorum): Promise<string> {
+    const entries = await kv.getMany(['a/1', 'b/1', 'z/1', 'users/1000', 'users/1139']);
+    return entries.map((entry) => entry?.text()).join(' ');
+  }
+
+  /** Leaves `a/` finished and `users/` half done. */
+  const withHalfDone = (run: (kv: Kvorum) => Promise<void>): Promise<void> =>
+    withNode(async (kv) => {
+      await fillUsers(kv, 140);
+      await kv.batch(['a/1', 'b/1', 'z/1'].map((put) => ({ put, value: '0' })));
+      const first = visiting(['a/', 'users/', 'z/'], { checksum: '1' }, 'users/1135');
+      await expect(migrate(kv, 'm/', [first])).rejects.toThrow('interrupted');
+      expect(await visits(kv)).toBe('1 0 0 1 0');
+      await run(kv);
+    });
+
+  test('is refused if a range that it began has changed', () =>
+    withHalfDone(async (kv) => {
+      const changed = [['b/', 'a/', 'users/'], ['a/', 'b/', 'users/'], ['b/', 'users/'], ['a/', 'u'], ['b/']];
+      for (const prefixes of changed) {
+        const migrating = migrate(kv, 'm/', [visiting(prefixes, { ifChanged: 'resume' })]);
+        await expect(migrating).rejects.toThrow('now have other ranges');
+      }
+      await migrate(kv, 'm/', [visiting(['a/', 'users/', 'b/'])]);
+      expect(await visits(kv)).toBe('1 1 0 1 1');
+    }));
+
+  test('needs ifChanged to continue under another checksum', () =>
+    withHalfDone(async (kv) => {
+      const corrected = visiting(['a/', 'users/'], { checksum: '2' });
+      for (const dryRun of [true, false])
+        await expect(migrate(kv, 'm/', [corrected], { dryRun })).rejects.toThrow('partly applied with 1');
+      await expect(migrate(kv, 'm/', [{ ...corrected, ifChanged: 'yes' as never }])).rejects.toThrow(
+        'must be',
+      );
+      await migrate(kv, 'm/', [{ ...corrected, ifChanged: 'resume' }]);
+      expect(await visits(kv)).toBe('1 0 0 1 1');
+    }));
+
+  test.for([
+    ['other ranges', ['b/', 'users/'], '1', '1 1 0 2 1'],
+    ['another checksum', ['a/', 'users/'], '2', '2 0 0 2 1'],
+    ['no change', ['a/', 'users/'], '1', '1 0 0 1 1'],
+  ] as const)('restarts only if it must: %s', ([, prefixes, checksum, expected]) =>
+    withHalfDone(async (kv) => {
+      await migrate(kv, 'm/', [visiting([...prefixes], { checksum, ifChanged: 'restart' })]);
+      expect(await visits(kv)).toBe(expected);
+    }),
+  );
+
+  test('continues the progress of 0.2.0, unless the cursor is outside the range', () =>
+    withHalfDone(async (kv) => {
+      const after = Buffer.from('users/1127').toString('hex');
+      await kv.put('m/progress', JSON.stringify({ id: 'visit', calls: 1, after, entries: 129 }));
+      await expect(migrate(kv, 'm/', [visiting(['a/', 'b/'])])).rejects.toThrow('now have other ranges');
+      await migrate(kv, 'm/', [visiting(['a/', 'users/'], { checksum: '2' })]);
+      expect(await visits(kv)).toBe('1 0 0 1 1');
+    }));
+});

@@ -42,6 +42,12 @@ export interface Progress {
   readonly after?: string | undefined;
   /** The number of entries that all calls have processed. */
   readonly entries: number;
+  /** The checksum of the code that committed the last page. Release 0.2.0 wrote neither it nor the hashes. */
+  readonly checksum?: string | undefined;
+  /** A hash of the ranges of the finished calls. */
+  readonly finished?: string | undefined;
+  /** The same hash, including the unfinished call. */
+  readonly begun?: string | undefined;
 }
 
 export interface MigrationFailure {

@@ -1,13 +1,16 @@
-// `migrate`: takes the lock, compares the list with what is applied, and applies the rest in order. After a lost
+// `migrate`: compares the list with what is applied, takes the lock, and applies the rest in order. After a lost
 // lock or a commit with an unknown outcome, it starts over by reading what is applied.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, Lock } from '../../client/index.js';
-import { describeArgument, flagOf, invalid, isArray, signalOf } from '../../client/internal.js';
+import { describeArgument, flagOf, invalid, isArray, signalOf, ttlOf } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
+import { pause } from '../common/backoff.js';
+import { onlyKey, waitForChange } from '../common/changes.js';
 import { checkClient } from '../common/client-check.js';
 import { errorRecordOf } from '../common/errors.js';
 import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationStatus } from './layout.js';
+import { changedChecksumError, hasOtherChecksum } from './progress.js';
 import { MigrationRun } from './run.js';
 import type { MigrateOptions, MigrateResult, Migration } from './types.js';
 
@@ -16,10 +19,11 @@ const restartsMax = 16;
 
 /**
  * Applies the migrations that are not yet recorded below `prefix`, in order and each exactly once. Every process may
- * call it when it starts: one does the work while the others wait.
+ * call it when it starts: one does the work, and the others wait until their own lists are applied.
  *
  * Fails with the exception from an `up`, after which that migration is not recorded and later ones have not run;
- * with CONFLICT if the list differs from what is applied, as far as both go; with ABORTED; and as `transact` does.
+ * with CONFLICT if the list differs from what is applied, as far as both go, or a half-done migration has changed
+ * (see `ifChanged`); with ABORTED; and as `transact` does.
  *
  * @example
  * ```ts
@@ -45,20 +49,71 @@ export async function migrate(
   const list = checkMigrations(migrations);
   const { dryRun, ttlMs, signal } = checkOptions(options, 'migrate', ['dryRun', 'ttlMs', 'signal']);
   signalOf(signal);
+  if (ttlMs !== undefined) ttlOf(ttlMs);
   if (flagOf(dryRun, 'dryRun')) {
     const done = countApplied(await migrationStatus(kv, prefix, { signal }), list);
     return { applied: [], pending: list.slice(done).map(({ id }) => id) };
   }
   const applied = new Set<string>();
   for (let restarts = 0; ; restarts++) {
-    const lock = await kv.lock(keys.lock, { ttlMs, signal });
+    const lock = await lockUnlessApplied(kv, keys, list, { ttlMs, signal });
+    if (lock === undefined) break;
     try {
       await applyPending({ kv, keys, lock, signal }, list, applied);
-      return { applied: list.map(({ id }) => id).filter((id) => applied.has(id)), pending: [] };
+      break;
     } catch (error) {
       if (!isInterruption(error, lock) || signal?.aborted === true || restarts === restartsMax) throw error;
     } finally {
       await lock[Symbol.asyncDispose]();
+    }
+  }
+  return { applied: list.map(({ id }) => id).filter((id) => applied.has(id)), pending: [] };
+}
+
+/**
+ * Waits for the lock, or returns `undefined` as soon as the whole list is applied. The holder may be a newer release
+ * that goes on with migrations which this process does not need.
+ */
+async function lockUnlessApplied(
+  kv: Kvorum,
+  keys: MigrationKeys,
+  list: readonly Migration[],
+  { ttlMs, signal }: MigrateOptions,
+): Promise<Lock | undefined> {
+  const isApplied = async (): Promise<boolean> =>
+    countApplied(await migrationStatus(kv, keys.prefix, { signal }), list) >= list.length;
+  if (await isApplied()) return undefined;
+  const waiting = new AbortController();
+  const onAbort = (): void => waiting.abort(signal?.reason);
+  signal?.addEventListener('abort', onAbort);
+  if (signal?.aborted === true) onAbort();
+  let isRecorded = false;
+  void untilExists(kv, keys.appliedAt(list.length - 1), waiting.signal).then((exists) => {
+    isRecorded = exists;
+    if (exists) waiting.abort();
+  });
+  try {
+    return await kv.lock(keys.lock, { ttlMs, signal: waiting.signal });
+  } catch (error) {
+    if (!isRecorded) throw error;
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+    waiting.abort();
+  }
+  // The records may differ from the list, or a restore may have removed them again.
+  return lockUnlessApplied(kv, keys, list, { ttlMs, signal });
+}
+
+/** Returns false if `signal` aborts or the client is closed first. */
+async function untilExists(kv: Kvorum, key: string, signal: AbortSignal): Promise<boolean> {
+  for (;;) {
+    try {
+      const { entry, revision } = await kv.getWithRevision(key, { signal });
+      if (entry !== undefined) return true;
+      await waitForChange(kv, [onlyKey(key)], revision, signal);
+    } catch {
+      // The wait for the lock reports whatever is wrong with the cluster.
+      if (!(await pause(kv.clock, 1_000, signal))) return false;
     }
   }
 }
@@ -115,7 +170,7 @@ async function recordFailure({ kv, keys, lock }: Holder, id: string, error: unkn
 /** Returns how many migrations are applied. Throws CONFLICT if the list disagrees with them. */
 function countApplied({ applied, progress }: MigrationStatus, list: readonly Migration[]): number {
   const recorded: readonly Pick<Migration, 'id' | 'checksum'>[] =
-    progress === undefined ? applied : [...applied, progress];
+    progress === undefined ? applied : [...applied, { id: progress.id }];
   for (const [index, { id, checksum }] of recorded.entries()) {
     const listed = list[index];
     if (listed === undefined) break;
@@ -129,6 +184,9 @@ function countApplied({ applied, progress }: MigrationStatus, list: readonly Mig
       throw new KvorumError('CONFLICT', message, { details: { index, id, checksum } });
     }
   }
+  const next = list[applied.length];
+  if (progress !== undefined && next?.ifChanged === 'refuse' && hasOtherChecksum(progress, next))
+    throw changedChecksumError(progress, next);
   return applied.length;
 }
 
@@ -136,11 +194,22 @@ function checkMigrations(given: readonly Migration[]): Migration[] {
   if (!isArray(given)) throw invalid(`migrate takes an array of migrations, not ${describeArgument(given)}`);
   const ids = new Set<string>();
   return Array.from(given as readonly Migration[], (migration, index) => {
-    const { id, up, checksum } = checkOptions(migration, `migration ${index + 1}`, ['id', 'up', 'checksum']);
+    const known = ['id', 'up', 'checksum', 'ifChanged'] as const;
+    const {
+      id,
+      up,
+      checksum,
+      ifChanged = 'refuse',
+    } = checkOptions(migration, `migration ${index + 1}`, known);
     if (ids.has(checkName(id, `the id of migration ${index + 1}`)))
       throw invalid(`two migrations have the id ${id}`);
     ids.add(id);
     if (checksum !== undefined) checkName(checksum, `the checksum of ${id}`);
-    return { id, checksum, up: checkFunction(up, `up of ${id}`).bind(migration) };
+    if (!['refuse', 'resume', 'restart'].includes(ifChanged)) {
+      throw invalid(
+        `ifChanged of ${id} must be 'refuse', 'resume' or 'restart', not ${describeArgument(ifChanged)}`,
+      );
+    }
+    return { id, checksum, ifChanged, up: checkFunction(up, `up of ${id}`).bind(migration) };
   });
 }

@@ -18,6 +18,14 @@ import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { parseProgress, type AppliedMigration, type MigrationKeys, type Progress } from './layout.js';
+import {
+  canContinue,
+  changedRangesError,
+  hasOtherChecksum,
+  hasSameFinishedCalls,
+  identifyCall,
+  type CallIdentity,
+} from './progress.js';
 import type { Migration, MigrationContext } from './types.js';
 
 const pageEntriesMax = 128;
@@ -26,10 +34,8 @@ const pageBytesMax = 1_024 * 1_024;
 
 type EachFunction = Parameters<MigrationContext['each']>[1];
 
-/** One call of `each`. `index` counts the calls of the migration. */
-interface EachCall {
-  readonly index: number;
-  readonly range: RangeSelection;
+/** One call of `each`. */
+interface EachCall extends CallIdentity {
   readonly fn: EachFunction;
 }
 
@@ -42,6 +48,12 @@ export class MigrationRun {
   /** The scope of the page that `each` is working on. */
   #page: TransactionScope | undefined;
   #isInEach = false;
+  /** The latest call of `each` in this run of `up`. */
+  #lastCall: CallIdentity | undefined;
+  /** The stored progress, if it made the latest call of `each` return without any work. */
+  #skippedBy: Progress | undefined;
+  /** Whether the stored progress was found to belong to other code. */
+  #hasChanged = false;
   /** Whether `up` has returned, so that a later error is one of the final commit. */
   isCommitting = false;
 
@@ -55,6 +67,18 @@ export class MigrationRun {
 
   /** Applies the migration as the one at `index`. */
   async apply(index: number): Promise<void> {
+    try {
+      await this.#apply(index);
+    } catch (error) {
+      if (!this.#hasChanged || this.#migration.ifChanged !== 'restart') throw error;
+      const { guard, signal } = this.#options;
+      await this.#kv.delete(this.#keys.progress, { guard, signal });
+      this.#hasChanged = false;
+      await this.#apply(index);
+    }
+  }
+
+  async #apply(index: number): Promise<void> {
     const { id, checksum } = this.#migration;
     const keys = this.#keys;
     const key = keys.appliedAt(index);
@@ -77,11 +101,14 @@ export class MigrationRun {
     // the final commit would be lost if the migration resumed after a crash.
     const tx = new ForwardingScope(() => this.#page ?? own);
     deriveIdsFrom(tx, id);
-    let calls = 0;
+    this.#lastCall = undefined;
+    this.#skippedBy = undefined;
     let failure: { readonly error: unknown } | undefined;
     const each: MigrationContext['each'] = async (range, fn) => {
+      // The stored cursor is that of the call that failed, so no later call may run.
+      if (failure !== undefined) throw failure.error;
       try {
-        await this.#each({ index: calls++, range, fn }, tx);
+        await this.#each(range, fn, tx);
       } catch (error) {
         failure ??= { error };
         throw error;
@@ -94,14 +121,30 @@ export class MigrationRun {
       );
     // A migration with a half-done range is not applied, even if `up` caught the error.
     if (failure !== undefined) throw failure.error;
+    this.#verifySkippedCalls();
   }
 
-  async #each(call: EachCall, outer: TransactionScope): Promise<void> {
-    rangeStepOf(checkOptions(call.range, 'each', ['prefix', 'start', 'end']), 'the range of each');
-    checkFunction(call.fn, 'the second argument of each');
+  /** A call that does work verifies the calls before it. This covers a run that ends with skipped calls. */
+  #verifySkippedCalls(): void {
+    const [progress, call] = [this.#skippedBy, this.#lastCall];
+    if (progress === undefined || call === undefined) return;
+    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.through)) this.#refuse();
+  }
+
+  #refuse(): never {
+    this.#hasChanged = true;
+    throw changedRangesError(this.#migration.id);
+  }
+
+  async #each(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
+    const call: EachCall = {
+      ...identifyCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
+      fn: checkFunction(fn, 'the second argument of each'),
+    };
     if (this.#isInEach)
       throw invalid('each() was called while another each() was running; await one before the next');
     this.#isInEach = true;
+    this.#lastCall = call;
     try {
       for (let limit = pageEntriesMax, isDone = false; !isDone;) {
         try {
@@ -111,7 +154,7 @@ export class MigrationRun {
         } catch (error) {
           const isTooMuch =
             KvorumError.is(error) && ['TOO_LARGE', 'CONFLICT', 'COMPACTED'].includes(error.code);
-          if (!isTooMuch || limit === 1) throw error;
+          if (!isTooMuch || this.#hasChanged || limit === 1) throw error;
           limit = Math.floor(limit / 2);
         }
       }
@@ -129,10 +172,13 @@ export class MigrationRun {
     outer: TransactionScope,
   ): Promise<boolean> {
     const keys = this.#keys;
-    const { id } = this.#migration;
+    const { id, checksum, ifChanged } = this.#migration;
     const stored = await tx.get(keys.progress);
-    const progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
+    const progress: Progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
+    if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#refuse();
+    this.#skippedBy = progress.calls > call.index ? progress : undefined;
     if (progress.calls > call.index) return true;
+    if (!canContinue(progress, call)) this.#refuse();
     const rest = remainderOf(call.range, progress.after);
     const page = rest === undefined ? [] : await tx.range({ ...rest, limit });
     let { entries } = progress;
@@ -154,9 +200,16 @@ export class MigrationRun {
     const isDone = page.length < limit && last === page.at(-1);
     const next: Progress =
       isDone || last === undefined
-        ? { id, calls: call.index + 1, entries }
-        : { id, calls: call.index, after: toHex(last.key), entries };
-    tx.put(keys.progress, JSON.stringify(next));
+        ? { id, calls: call.index + 1, entries, finished: call.through }
+        : {
+            id,
+            calls: call.index,
+            after: toHex(last.key),
+            entries,
+            finished: call.before,
+            begun: call.through,
+          };
+    tx.put(keys.progress, JSON.stringify({ ...next, checksum }));
     return isDone;
   }
 }

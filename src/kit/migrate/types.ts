@@ -24,6 +24,13 @@ export interface Migration {
   readonly up: (context: MigrationContext) => unknown;
   /** Any text. If it is both given and recorded, the two must be equal. */
   readonly checksum?: string | undefined;
+  /**
+   * What to do if `each` has committed pages under another checksum or with other ranges.
+   * - `refuse` (default): fail with CONFLICT.
+   * - `resume`: accept another checksum, and continue after those pages. Other ranges are still refused.
+   * - `restart`: visit every entry again. The writes of those pages stay, so `up` must tolerate them.
+   */
+  readonly ifChanged?: 'refuse' | 'resume' | 'restart' | undefined;
 }
 
 /** The options of `migrate`. */
