@@ -2,7 +2,7 @@
 
 export type { HandlerContext } from './common/context.js';
 export { Fatal, type ErrorRecord } from './common/errors.js';
-export type { Running } from './common/running.js';
+export type { CloseOptions, Running } from './common/running.js';
 export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
 export type { Blocked } from './log/layout.js';
 export { log } from './log/log.js';

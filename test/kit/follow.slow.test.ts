@@ -295,10 +295,11 @@ describe('an event that fails', () => {
       for (let deaths = 0; (await listFollowers(kv, 'log/'))[0]?.blocked === undefined; deaths++) {
         expect(deaths).toBeLessThan(6);
         const gate = new Gate();
-        const client = cluster.client();
-        log(client, 'log/', schemas).follow('f', { Added: ({ data }) => data.n === 2 && gate.wait() });
+        const name = `victim-${deaths}`;
+        const handlers: Handlers = { Added: ({ data }) => data.n === 2 && gate.wait() };
+        errorsOf(log(cluster.client({ name }), 'log/', schemas).follow('f', handlers, { ttlMs: 1_000 }));
         await cluster.waitFor(() => gate.isAwaited);
-        await client.close();
+        cluster.pause(name);
       }
       expect(await listFollowers(kv, 'log/')).toMatchObject([
         { lag: 2, blocked: { id: ids[1], error: { code: 'LOCK_LOST' } } },
@@ -319,12 +320,13 @@ describe('software with other handlers', () => {
         ...record,
         Noted: ({ data }, { tx }) => tx.putStamped('seen/', data),
       });
+      await newer.started;
       await newer.reached(await note('a'), soon);
       await newer.close();
       const position = await note('b');
       await cluster.advance(2_500);
       expect(await old.status()).toMatchObject({ state: 'standby', lag: 1, types: ['Added', 'Noted'] });
-      expect(errors).toEqual([expect.stringContaining('also handles Noted')]);
+      expect(errors).toEqual(['a', 'b'].map(() => expect.stringContaining('also handles Noted')));
       await events.follow('f', { ...record, Noted: undefined }).reached(position, soon);
       expect([await seen(kv), (await old.status()).types]).toEqual(['1 a', ['Added']]);
     }));

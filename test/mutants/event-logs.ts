@@ -142,7 +142,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL14',
     name: 'the writes of a failed handler are committed',
     test: { file: follow, name: 'blocks the follower until it is skipped, if its handler throws' },
-    edits: [{ file: 'kit/log/batch.ts', find: 'rollBack();\nthis.#failure =', replace: 'this.#failure =' }],
+    edits: [{ file: 'kit/log/batch.ts', find: 'rollBack();\nif (!overdue', replace: 'if (!overdue' }],
   },
   {
     id: 'KL15',
@@ -172,8 +172,8 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kit/log/plan.ts',
-        find: '!types.includes(type) && !dropped.includes(type)',
-        replace: 'types.includes(type) && dropped.includes(type)',
+        find: '(type) => !dropped.includes(type)',
+        replace: '(type) => types.includes(type) && !dropped.includes(type)',
       },
     ],
   },

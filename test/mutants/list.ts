@@ -13,6 +13,7 @@ import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
+import { logDeploymentMutants } from './log-deployments.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { gatewayMutants } from './gateway.js';
@@ -56,6 +57,7 @@ export const mutants: readonly Mutant[] = [
   ...leaseMutants,
   ...lockMutants,
   ...eventLogMutants,
+  ...logDeploymentMutants,
   ...principalMutants,
   ...gatewayMutants,
   ...slotMutants,

@@ -3,8 +3,24 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, listenersMax, platform } from '../../client/internal.js';
-import { checkFunction } from './arguments.js';
+import { checkFunction, checkInteger, checkOptions } from './arguments.js';
 import { errorRecordOf } from './errors.js';
+import { kitLimits } from './limits.js';
+
+/** The options of `close` on a worker, follower or subscription. */
+export interface CloseOptions {
+  /** How long running handlers may go on before they are aborted. 0 aborts them at once. Default 5,000. */
+  readonly graceMs?: number | undefined;
+}
+
+/** Shorter than the ten seconds after which Docker kills a container that it stops. */
+const graceMsDefault = 5_000;
+
+/** Throws INVALID_ARGUMENT. */
+export function parseGraceMs(options: CloseOptions = {}): number {
+  const { graceMs = graceMsDefault } = checkOptions(options, 'close', ['graceMs']);
+  return checkInteger(graceMs, 'graceMs', 0, kitLimits.delayMsMax);
+}
 
 /** A worker or follower. It runs in the background until it is closed, or its client is. */
 export interface Running<Status = unknown> extends AsyncDisposable {
@@ -17,8 +33,11 @@ export interface Running<Status = unknown> extends AsyncDisposable {
   on(event: 'error', listener: (error: Error) => void): this;
   /** Removes a listener. */
   off(event: 'error', listener: (error: Error) => void): this;
-  /** Stops it and gives unfinished work back. Never fails. `await using` calls it too. */
-  close(): Promise<void>;
+  /**
+   * Stops taking work, lets running handlers finish for up to `graceMs`, records their progress and gives the rest
+   * back. Fails only with INVALID_ARGUMENT. `await using` calls it too.
+   */
+  close(options?: CloseOptions): Promise<void>;
 }
 
 type Listener = (error: Error) => unknown;

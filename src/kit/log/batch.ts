@@ -10,14 +10,18 @@ import type { HandlerContext } from '../common/context.js';
 import { errorRecordOf } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { cursorMove, writeCursor, type CursorState } from './cursors.js';
+import { cursorMove, isOnlyAnnotated, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 import { HandlerScope, unawaitedError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
+import type { Shutdown } from './shutdown.js';
+import { isOverTimeLimit, runLimited } from './time-limit.js';
 import type { FollowOptions } from './types.js';
 
 const batchOperationsMax = 5_000;
 const batchBytesMax = 1_024 * 1_024;
+/** No handler begins later than this after the first, so a crash repeats little work of slow handlers. */
+const batchMsMax = 1_000;
 
 export interface BatchWork {
   readonly kv: Kvorum;
@@ -37,7 +41,8 @@ interface Failure {
 
 /**
  * `moved`: the cursor was written, with `failure` as its blocking event if there is one. `revision` is that
- * of the commit, if it covered events. `retry`: nothing was written, and the next batch should have at most `size` events.
+ * of the commit, if it covered events. `retry`: nothing was written, and the next batch should have at most `size`
+ * events. `stalled`: the first event met a conflict or an outage, which was not counted as an attempt.
  */
 export type BatchOutcome =
   | {
@@ -46,7 +51,14 @@ export type BatchOutcome =
       readonly failure: Failure | undefined;
       readonly revision?: number;
     }
-  | { readonly kind: 'retry'; readonly size: number };
+  | { readonly kind: 'retry'; readonly size: number }
+  | { readonly kind: 'stalled'; readonly outage?: unknown };
+
+export interface BatchConditions {
+  readonly shutdown: Shutdown;
+  /** Whether the first event has stalled for so long that another stall counts as its failure. */
+  readonly isStalledTooLong: boolean;
+}
 
 /** The cursor after `event` has failed. */
 export function blockedCursor(cursor: Cursor, { event, error }: Failure, nowMs: number): Cursor {
@@ -61,28 +73,32 @@ export class Batch {
   readonly #work: BatchWork;
   readonly #state: CursorState;
   readonly #events: readonly [PageEvent, ...PageEvent[]];
-  /** Aborts when the follower loses its lock or is closed. */
+  readonly #conditions: BatchConditions;
+  /** Aborts when the batch may no longer commit. */
   readonly #signal: AbortSignal;
   /** The scope of each handler that succeeded, by the index of its event. */
   readonly #scopes = new Map<number, HandlerScope>();
   /** The number of events that the commit covers. */
   #count = 0;
   #failure: Failure | undefined;
+  /** The error of a handler that failed because the cluster was unavailable. */
+  #outage: unknown;
 
   constructor(
     work: BatchWork,
     state: CursorState,
     events: readonly [PageEvent, ...PageEvent[]],
-    signal: AbortSignal,
+    conditions: BatchConditions,
   ) {
     this.#work = work;
     this.#state = state;
     this.#events = events;
-    this.#signal = signal;
+    this.#conditions = conditions;
+    this.#signal = conditions.shutdown.ended;
   }
 
   async run(): Promise<BatchOutcome> {
-    const { kv, flush } = this.#work;
+    const { kv, flush, timeoutMs } = this.#work;
     const signal = this.#signal;
     await this.#work.prepare?.(this.#events, signal);
     let commit: DetachedCommit;
@@ -91,12 +107,14 @@ export class Batch {
       commit = await kv.transact((tx) => this.#handleAll(tx), options);
     } catch (error) {
       // The revision that the handlers read was compacted meanwhile.
-      return KvorumError.is(error, 'CONFLICT') ? this.#halved() : this.#rejected(error);
+      return KvorumError.is(error, 'CONFLICT') ? this.#conflicted(error) : this.#rejected(error);
     }
     if (this.#count === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
+    if (this.#count === 0) return { kind: 'stalled', outage: this.#outage };
+    const limit = { clock: kv.clock, what: 'flush', timeoutMs, signal };
     try {
       if (flush !== undefined && this.#scopes.size > 0)
-        await this.#limited('flush', (controller) => flush({ signal: controller.signal }));
+        await runLimited(limit, (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
       return this.#count > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
@@ -108,7 +126,11 @@ export class Batch {
 
   async #handleAll(tx: TransactionScope): Promise<DetachedCommit> {
     const control = controlOf(tx);
+    const { clock } = this.#work.kv;
+    const { draining, overdue } = this.#conditions.shutdown;
+    const endMs = clock.nowMs() + batchMsMax;
     for (const event of this.#events) {
+      if (draining.aborted || (this.#count > 0 && clock.nowMs() >= endMs)) break;
       const rollBack = control.savepoint();
       const isFirstHandler = this.#scopes.size === 0;
       try {
@@ -116,7 +138,7 @@ export class Batch {
       } catch (error) {
         this.#signal.throwIfAborted();
         rollBack();
-        this.#failure = { event, error };
+        if (!overdue.aborted && this.#outage === undefined) this.#failure = { event, error };
         break;
       }
       const { operations, bytes, expectations } = control.size();
@@ -140,8 +162,11 @@ export class Batch {
     const attempt = blocked?.position === position ? blocked.attempts + 1 : 1;
     const [tx, id] = [new HandlerScope(shared), this.#work.idPrefix + eventId];
     deriveIdsFrom(tx, id);
+    const { kv, timeoutMs } = this.#work;
+    const { shutdown, isStalledTooLong } = this.#conditions;
+    const limit = { clock: kv.clock, what: 'the handler', timeoutMs, signal: shutdown.overdue };
     try {
-      await this.#limited('the handler', (controller) =>
+      await runLimited(limit, (controller) =>
         this.#work.handle(record, position, {
           tx,
           id,
@@ -154,6 +179,8 @@ export class Batch {
         }),
       );
     } catch (error) {
+      const isOutage = isOverTimeLimit(error) ? tx.isReading : isTransient(error);
+      if (isOutage && !(isStalledTooLong && this.#count === 0)) this.#outage = error;
       await tx.close(false);
       throw error;
     }
@@ -162,58 +189,39 @@ export class Batch {
     this.#scopes.set(this.#count, tx);
   }
 
-  /** Runs `fn`, and stops waiting for it at the time limit or when the follower stops. */
-  async #limited(what: string, fn: (controller: AbortController) => unknown): Promise<void> {
-    const { kv, timeoutMs } = this.#work;
-    this.#signal.throwIfAborted();
-    const controller = new AbortController();
-    const result = fn(controller);
-    if (typeof (result as { then?: unknown } | null | undefined)?.then !== 'function') return;
-    let fail: (error: unknown) => void = () => undefined;
-    const ended = new Promise<never>((_, reject) => {
-      fail = (error) => {
-        reject(error instanceof Error ? error : new Error(String(error)));
-        controller.abort(error);
-      };
-    });
-    const onAbort = (): void => fail(this.#signal.reason);
-    const cancel = kv.clock.setTimer(timeoutMs, () =>
-      fail(
-        new KvorumError('TIMEOUT', `${what} did not finish within ${timeoutMs} ms`, {
-          details: { timeoutMs },
-        }),
-      ),
-    );
-    this.#signal.addEventListener('abort', onAbort);
-    if (this.#signal.aborted) onAbort();
-    try {
-      await Promise.race([result, ended]);
-    } finally {
-      cancel();
-      this.#signal.removeEventListener('abort', onAbort);
-    }
-  }
-
   async #commit(commit: DetachedCommit): Promise<BatchOutcome> {
-    const { kv } = this.#work;
-    const { kind, types, position } = this.#state.cursor;
-    const moved = { kind, types, position: this.#events[this.#count - 1]?.position ?? position };
-    const failure = this.#failure;
-    const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
+    let result: BatchOutcome | 'unmet' | 'stale';
     try {
-      const { response } = await sendUntilKnown(
-        kv,
-        () => commit(cursorMove(this.#state, cursor)),
-        this.#signal,
-      );
-      if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
-      if (!response.unmet) return this.#halved();
+      result = await this.#send(commit);
     } catch (error) {
       return this.#rejected(error);
     }
-    return this.#rejected(
-      new KvorumError('CONFLICT', 'a compare that the handler passed to tx.expect() does not hold'),
-    );
+    if (result === 'unmet') {
+      const message = 'a compare that the handler passed to tx.expect() does not hold';
+      return this.#rejected(new KvorumError('CONFLICT', message));
+    }
+    if (result !== 'stale') return result;
+    const reads = this.#scopes.get(0)?.describeReads() ?? '';
+    const message = `the handler cannot commit, because others keep changing what it reads through tx (${reads}); read such keys with kv.get, or update them with tx.increment`;
+    return this.#conflicted(new KvorumError('CONFLICT', message));
+  }
+
+  async #send(commit: DetachedCommit): Promise<BatchOutcome | 'unmet' | 'stale'> {
+    const { kv } = this.#work;
+    const [signal, failure] = [this.#signal, this.#failure];
+    for (let state = this.#state; ;) {
+      const { kind, types, position } = state.cursor;
+      const moved = { kind, types, position: this.#events[this.#count - 1]?.position ?? position };
+      const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
+      const move = cursorMove(state, cursor);
+      const { response } = await sendUntilKnown(kv, () => commit(move), signal);
+      if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
+      if (response.unmet) return 'unmet';
+      // A new release registers its types while this batch runs. That must not make the handlers run again.
+      const latest = await readCursor(kv, state.key, { signal });
+      if (!isOnlyAnnotated(state, latest)) return 'stale';
+      state = latest;
+    }
   }
 
   /** Finds the event whose writes the store rejects, by halving the batch until that event is alone. */
@@ -222,6 +230,12 @@ export class Batch {
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
     if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
     return this.#count > 1 ? this.#halved() : this.#block(error);
+  }
+
+  /** What the handlers read has changed. `error` is recorded if that keeps happening to one event. */
+  async #conflicted(error: unknown): Promise<BatchOutcome> {
+    if (this.#count > 1) return this.#halved();
+    return this.#conditions.isStalledTooLong ? this.#block(error) : { kind: 'stalled' };
   }
 
   #halved(): BatchOutcome {

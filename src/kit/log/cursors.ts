@@ -2,7 +2,7 @@
 // event log. Every change is a compare-and-swap. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { CallOptions, Kvorum, Transaction } from '../../client/index.js';
+import type { CallOptions, Entry, Kvorum, Transaction } from '../../client/index.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { parseCursor, type Cursor, type LogKeys } from './layout.js';
 
@@ -12,6 +12,8 @@ export interface CursorState<Found = Cursor> {
   readonly cursor: Found;
   /** 0 if there is no cursor. */
   readonly modRevision: number;
+  /** 0 if there is no cursor. A restore changes it. */
+  readonly createRevision: number;
   readonly revision: number;
 }
 
@@ -21,7 +23,32 @@ export async function readCursor(
   options?: CallOptions,
 ): Promise<CursorState<Cursor | undefined>> {
   const { entry, revision } = await kv.getWithRevision(key, options);
-  return { key, cursor: entry && parseCursor(entry), modRevision: entry?.modRevision ?? 0, revision };
+  return cursorState(key, entry, revision);
+}
+
+export function cursorState(
+  key: string,
+  entry: Entry | undefined,
+  revision: number,
+): CursorState<Cursor | undefined> {
+  const { modRevision = 0, createRevision = 0 } = entry ?? {};
+  return { key, cursor: entry && parseCursor(entry), modRevision, createRevision, revision };
+}
+
+/**
+ * Whether the cursor was rewritten at the same position, so that the events after it are still unhandled. After a
+ * restore they may no longer exist.
+ */
+export function isOnlyAnnotated(
+  before: CursorState,
+  after: CursorState<Cursor | undefined>,
+): after is CursorState {
+  return (
+    after.modRevision !== before.modRevision &&
+    after.createRevision === before.createRevision &&
+    after.cursor?.kind === before.cursor.kind &&
+    after.cursor.position === before.cursor.position
+  );
 }
 
 /** The transaction that replaces a cursor, unless it has changed since it was read. */

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/index.js';
 import { checkNotAhead, stampOf } from '../common/stamps.js';
-import type { CursorState } from './cursors.js';
+import { cursorState, type CursorState } from './cursors.js';
 import {
   parseAbout,
   parseCursor,
@@ -19,7 +19,7 @@ export interface PageEvent {
   readonly position: string;
   readonly id: string;
   readonly type: string;
-  /** `undefined` if the event is erased or of a type without a handler; an error if its record is corrupt. */
+  /** `undefined` if the event is erased or of a type that the cursor does not list; an error if its record is corrupt. */
   readonly record: EventRecord | KvorumError | undefined;
 }
 
@@ -37,16 +37,14 @@ export interface PageAhead {
 export class EventReader {
   readonly #store: LogStore;
   readonly #name: string;
-  readonly #isHandled: (type: string) => boolean;
   /** Where the next page is expected to start. Each read verifies it against the cursor. */
   #after: string | undefined;
   /** How many events are expected to fit the size limit of a read. */
   #fitting = Infinity;
 
-  constructor(store: LogStore, name: string, isHandled: (type: string) => boolean) {
+  constructor(store: LogStore, name: string) {
     this.#store = store;
     this.#name = name;
-    this.#isHandled = isHandled;
   }
 
   /** Saves a round trip when the caller knows where the cursor has moved. */
@@ -84,7 +82,7 @@ export class EventReader {
       const [cursor, about] = results.map(({ entry }) => entry);
       if (cursor === undefined || (about !== undefined && parseAbout(about).floor > position))
         return undefined;
-      const events = await this.#eventsOf(results[2]?.entries ?? [], revision, signal);
+      const events = await this.#eventsOf(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
       return { cursorRevision: cursor.modRevision, events };
     } catch {
       return undefined;
@@ -100,14 +98,14 @@ export class EventReader {
     const steps = [{ get: key }, { get: keys.about }, ...rangeSteps];
     const { results, revision } = await kv.txn({ success: steps }, { signal });
     const [cursorEntry, aboutEntry] = results.map(({ entry }) => entry);
-    const cursor = cursorEntry && parseCursor(cursorEntry);
-    const state = { key, cursor, modRevision: cursorEntry?.modRevision ?? 0, revision };
+    const state = cursorState(key, cursorEntry, revision);
+    const { cursor } = state;
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
     const about = aboutEntry && parseAbout(aboutEntry);
     if (about !== undefined) this.#store.checkKeepMs(about);
     this.#after = this.#startOf(cursor.position, about?.floor ?? '', revision);
     if (this.#after !== expected) return undefined;
-    return { state, events: await this.#eventsOf(results[2]?.entries ?? [], revision, signal) };
+    return { state, events: await this.#eventsOf(results[2]?.entries ?? [], cursor, revision, signal) };
   }
 
   #startOf(position: string, floor: string, revision: number): string {
@@ -123,11 +121,16 @@ export class EventReader {
    * Turns the log's entries into events. The entry of an event that was appended to a stream holds only a
    * header, so its data is fetched from that stream.
    */
-  async #eventsOf(entries: readonly Entry[], revision: number, signal: AbortSignal): Promise<PageEvent[]> {
+  async #eventsOf(
+    entries: readonly Entry[],
+    { types }: Cursor,
+    revision: number,
+    signal: AbortSignal,
+  ): Promise<PageEvent[]> {
     const { kv, keys } = this.#store;
     const parsed = entries.map((entry) => ({ position: stampOf(entry.keyText), found: tryParse(entry) }));
     const streamKeyOf = ({ type, stream, version = 0 }: EventHeader): string | undefined =>
-      stream !== undefined && this.#isHandled(type) ? keys.streamEvent(stream, version) : undefined;
+      stream !== undefined && types.includes(type) ? keys.streamEvent(stream, version) : undefined;
     const wanted = parsed.flatMap(({ found }) =>
       found instanceof KvorumError ? [] : (streamKeyOf(found.header) ?? []),
     );
@@ -137,7 +140,7 @@ export class EventReader {
       // A corrupt record has no id, so its position is what an operator passes to `skip`.
       if (found instanceof KvorumError) return { position, id: position, type: '', record: found };
       const { id, type } = found.header;
-      if (!this.#isHandled(type)) return { position, id, type, record: undefined };
+      if (!types.includes(type)) return { position, id, type, record: undefined };
       const keyText = streamKeyOf(found.header);
       const record =
         keyText === undefined ? found : tryParse(stored[next++] ?? { keyText, value: new Uint8Array() });

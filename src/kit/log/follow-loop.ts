@@ -2,22 +2,43 @@
 // runs their handlers as one batch, and adapts the size of the next page. Its only durable state is the
 // cursor, its stored position in the log. The cursor is read with every page and compared by every commit.
 
-import { KvorumError } from '../../base/errors.js';
+import type { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { onlyKey, waitForChange } from '../common/changes.js';
-import { Batch, blockedCursor, type BatchOutcome } from './batch.js';
+import { errorRecordOf } from '../common/errors.js';
+import { Batch, type BatchOutcome } from './batch.js';
+import type { CrashMarker } from './crash-marker.js';
 import { writeCursor, type CursorState } from './cursors.js';
 import { EventReader, type Page, type PageEvent } from './event-reader.js';
-import { missingTypes, type FollowerPlan } from './plan.js';
+import { mismatchError, wantedTypes, type FollowerPlan } from './plan.js';
 import { fenceTrims, startTrimming } from './retention.js';
+import type { Shutdown } from './shutdown.js';
 
 const retryMsFirst = 100;
 const retryMsMax = 30_000;
+/** Conflicts and outages become a failure of the event once they have recurred this often and lasted this long. */
+const stallsMin = 3;
+const stallMsMax = 10_000;
+
+export interface LoopHost {
+  readonly shutdown: Shutdown;
+  readonly marker: CrashMarker;
+  report(error: unknown): void;
+  /** Called when the cursor was written by a batch, or no event is waiting. */
+  onProgress(): void;
+}
+
+/** An event that only other software can handle. */
+export interface Mismatch {
+  readonly event: PageEvent;
+  readonly error: KvorumError;
+}
 
 export class FollowLoop {
   readonly #plan: FollowerPlan;
+  readonly #host: LoopHost;
+  /** Ends everything but a running batch. */
   readonly #signal: AbortSignal;
-  readonly #report: (error: unknown) => void;
   readonly #reader: EventReader;
   #size: number;
   /**
@@ -26,35 +47,44 @@ export class FollowLoop {
    */
   #singles = 0;
   #hasStarted = false;
+  #hasReportedMismatch = false;
   /** Consecutive batches that committed nothing. */
   #retries = 0;
+  /** Those of them that stalled at the first event. */
+  #stalls: { readonly count: number; readonly sinceMs: number } | undefined;
 
-  constructor(plan: FollowerPlan, signal: AbortSignal, report: (error: unknown) => void) {
+  constructor(plan: FollowerPlan, host: LoopHost) {
     this.#plan = plan;
-    this.#signal = signal;
-    this.#report = report;
-    this.#reader = new EventReader(plan.store, plan.name, (type) => plan.types.includes(type));
+    this.#host = host;
+    this.#signal = host.shutdown.draining;
+    this.#reader = new EventReader(plan.store, plan.name);
     this.#size = plan.batch;
   }
 
-  /**
-   * Handles events until the cursor changes kind, or lists event types for which this process has no handler.
-   */
-  async run(): Promise<void> {
-    const { store, kind, types } = this.#plan;
+  /** Handles events until the follower stops, the cursor changes kind, or the next event needs other software. */
+  async run(): Promise<Mismatch | undefined> {
+    const { store, kind } = this.#plan;
     const { kv, keys } = store;
     const signal = this.#signal;
-    for (let next: Page | undefined; ;) {
+    for (let next: Page | undefined; !signal.aborted;) {
       const page: Page = next ?? (await this.#reader.read(this.#singles > 0 ? 1 : this.#size, signal));
       next = undefined;
       const { cursor } = page.state;
-      if (cursor?.kind !== kind || missingTypes(this.#plan, cursor).length > 0) return;
+      if (cursor?.kind !== kind) break;
       const state = { ...page.state, cursor };
-      const [first, ...rest] = page.events;
+      const types = wantedTypes(this.#plan, cursor);
       startTrimming(store);
       if (JSON.stringify(cursor.types) !== JSON.stringify(types)) {
         await writeCursor(kv, state, { ...cursor, types }, signal);
+        continue;
+      }
+      const mismatch = this.#findMismatch(page.events);
+      const [first, ...rest] = page.events.slice(0, mismatch && page.events.indexOf(mismatch.event));
+      if (first === undefined && mismatch !== undefined) {
+        await this.#recordMismatch(state, mismatch);
+        return mismatch;
       } else if (first === undefined) {
+        this.#host.onProgress();
         const ranges = [keys.eventsAfter(cursor.position), onlyKey(state.key)];
         await waitForChange(kv, ranges, state.revision, signal);
       } else if (!this.#hasStarted) {
@@ -63,6 +93,35 @@ export class FollowLoop {
         next = await this.#runBatch(state, [first, ...rest]);
       }
     }
+    signal.throwIfAborted();
+    return undefined;
+  }
+
+  /** Returns the first event that this process must not pass. */
+  #findMismatch(events: readonly PageEvent[]): Mismatch | undefined {
+    const isOn = this.#plan.kind === 'on';
+    if (isOn && this.#hasReportedMismatch) return undefined;
+    for (const event of events) {
+      const error = mismatchError(this.#plan, event);
+      if (error === undefined) continue;
+      if (!isOn) return { event, error };
+      // `on` only starts the event's task, and that task waits for a worker that can run it.
+      this.#hasReportedMismatch = true;
+      this.#host.report(error);
+      break;
+    }
+    return undefined;
+  }
+
+  /** Shows the event to operators as blocking, so that they can skip it. No attempt is counted. */
+  async #recordMismatch(state: CursorState, { event, error }: Mismatch): Promise<void> {
+    const { kv } = this.#plan.store;
+    const { id, type, position } = event;
+    // This keeps the error of a handler that has tried the event, which says more.
+    if (state.cursor.blocked?.position === position) return;
+    const sinceMs = Math.floor(kv.clock.wallMs());
+    const blocked = { id, type, position, error: errorRecordOf(error), attempts: 0, sinceMs };
+    await writeCursor(kv, state, { ...state.cursor, blocked }, this.#signal);
   }
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
@@ -74,7 +133,8 @@ export class FollowLoop {
     const end = events.at(-1)?.position ?? '';
     const isFull = batch > 1 && events.length === batch;
     const reading = isFull ? this.#reader.readAhead(end, batch, this.#signal) : undefined;
-    const outcome = await new Batch(work, state, events, this.#signal).run();
+    const conditions = { shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
+    const outcome = await new Batch(work, state, events, conditions).run();
     await this.#after(outcome, state);
     if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
     const { cursor, revision } = outcome;
@@ -82,21 +142,23 @@ export class FollowLoop {
     if (revision === undefined || ahead === undefined || ahead.events.length === 0) return undefined;
     // Any other revision means that the cursor was changed by another process, or renumbered by a restore.
     if (ahead.cursorRevision !== state.modRevision && ahead.cursorRevision !== revision) return undefined;
-    return { state: { key: state.key, cursor, modRevision: revision, revision }, events: ahead.events };
+    // The page may lack the data of types that were registered during the batch.
+    if (cursor.types !== state.cursor.types) return undefined;
+    return { state: { ...state, cursor, modRevision: revision, revision }, events: ahead.events };
   }
 
-  /**
-   * Increments the cursor's `starts`, the number of processes that have started at this position. This
-   * detects a crash loop, since a handler that kills its process cannot record an error.
-   */
+  #isStalledTooLong(): boolean {
+    if (this.#stalls === undefined || this.#stalls.count < stallsMin) return false;
+    const { kv, timeoutMs } = this.#plan.work;
+    return kv.clock.nowMs() - this.#stalls.sinceMs >= Math.min(timeoutMs, stallMsMax);
+  }
+
   async #start(state: CursorState, event: PageEvent): Promise<void> {
     const { kv, keys, keepMs } = this.#plan.store;
     const { starts = 0, position, blocked } = state.cursor;
     if (keepMs !== undefined && position === '') await fenceTrims(kv, keys, this.#signal);
-    const message = `${starts} processes in a row ended or lost their lock while handling this event`;
-    const failure = { event, error: new KvorumError('LOCK_LOST', message) };
-    const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
-    await writeCursor(kv, state, { ...cursor, starts: starts + 1 }, this.#signal);
+    // A close waits for this write, because only a write that is known to have happened can be withdrawn.
+    await this.#host.marker.mark(state, event, this.#host.shutdown.ended);
     if (starts > 0) this.#singles = this.#plan.batch;
     if (blocked !== undefined) this.#size = 1;
     this.#hasStarted = true;
@@ -104,19 +166,27 @@ export class FollowLoop {
 
   async #after(outcome: BatchOutcome, { key }: CursorState): Promise<void> {
     const { kv } = this.#plan.store;
-    if (outcome.kind === 'retry') {
-      this.#size = outcome.size;
+    if (outcome.kind === 'stalled') {
+      const { count = 0, sinceMs = kv.clock.nowMs() } = this.#stalls ?? {};
+      this.#stalls = { count: count + 1, sinceMs };
+      if (outcome.outage !== undefined && count === 0) this.#host.report(outcome.outage);
+    }
+    if (outcome.kind !== 'moved') {
+      this.#size = outcome.kind === 'retry' ? outcome.size : 1;
       if (++this.#retries > 1)
         await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
       return;
     }
+    this.#host.marker.noteProgress();
+    this.#host.onProgress();
+    this.#stalls = undefined;
     const { cursor, failure } = outcome;
     this.#reader.expectCursorAt(cursor.position);
     this.#retries = 0;
     this.#singles = Math.max(0, this.#singles - 1);
     this.#size = failure === undefined ? Math.min(this.#size * 2, this.#plan.batch) : 1;
     if (failure === undefined) return;
-    this.#report(failure.error);
+    this.#host.report(failure.error);
     // A `skip` changes the cursor, and ends the wait.
     const { entry, revision } = await kv.getWithRevision(key, { signal: this.#signal });
     if (entry?.text() !== JSON.stringify(cursor)) return;

@@ -11,21 +11,29 @@ import { onlyKey, waitForChange } from '../common/changes.js';
 import { isTransient } from '../common/commit.js';
 import { errorRecordOf, type ErrorRecord } from '../common/errors.js';
 import { kitLimits } from '../common/limits.js';
-import { ErrorListeners } from '../common/running.js';
+import { ErrorListeners, parseGraceMs, type CloseOptions } from '../common/running.js';
 import { isStamp, stampAfter } from '../common/stamps.js';
+import { CrashMarker } from './crash-marker.js';
 import { readCursor, skipEvent, writeCursor } from './cursors.js';
 import { reportOf } from './inspect.js';
-import { missingTypes, type FollowerPlan } from './plan.js';
-import { FollowLoop } from './follow-loop.js';
+import type { FollowerPlan } from './plan.js';
+import { FollowLoop, type Mismatch } from './follow-loop.js';
+import { Shutdown } from './shutdown.js';
 import type { Follower, FollowerStatus } from './types.js';
+
+/** How long a follower that stops tries to release its lock. After that, the lock ends with its lease. */
+const releaseMsMax = 1_000;
+/** How long a process leaves an event to other software before it looks again. The event may have been erased. */
+const standByMsMax = 30_000;
 
 export class OpenFollower implements Follower {
   readonly started: Promise<void>;
   readonly #plan: FollowerPlan;
   readonly #key: string;
   readonly #errors: ErrorListeners;
-  /** Aborts when the follower stops permanently. `started` and `reached` fail with the abort reason. */
-  readonly #stop = new AbortController();
+  /** Ends when the follower stops permanently. `started` and `reached` fail with the reason. */
+  readonly #shutdown = new Shutdown();
+  readonly #marker: CrashMarker;
   /** The pending `reached` calls. */
   readonly #waits = new Set<AbortController>();
   /** Resolves when the follower has stopped permanently. */
@@ -37,12 +45,15 @@ export class OpenFollower implements Follower {
   #nowRevision = Infinity;
   #isFollowing = false;
   #error: ErrorRecord | undefined;
+  /** The position of the last event that was reported as needing other software. */
+  #mismatchAt = '';
 
   constructor(plan: FollowerPlan) {
     this.#plan = plan;
     this.#key = plan.store.keys.cursor(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
-    const { signal } = this.#stop;
+    this.#marker = new CrashMarker(plan.store.kv);
+    const signal = this.#shutdown.ended;
     this.started = new Promise((resolve, reject) => {
       this.#onStarted = resolve;
       signal.addEventListener('abort', () => {
@@ -54,7 +65,7 @@ export class OpenFollower implements Follower {
     const registering = this.#register();
     this.#firstAttempt = registering.catch(() => undefined);
     plan.store.noteRegistering(this.#firstAttempt);
-    this.done = this.#run(registering);
+    this.done = this.#run(registering).then(() => this.#shutdown.end(closedError()));
   }
 
   async status(): Promise<FollowerStatus> {
@@ -66,7 +77,7 @@ export class OpenFollower implements Follower {
     return {
       ...report,
       error: this.#error,
-      state: this.#stop.signal.aborted ? 'closed' : this.#isFollowing ? active : 'standby',
+      state: this.#shutdown.ended.aborted ? 'closed' : this.#isFollowing ? active : 'standby',
     };
   }
 
@@ -88,7 +99,7 @@ export class OpenFollower implements Follower {
     );
     signal?.addEventListener('abort', onAbort);
     if (signal?.aborted === true) onAbort();
-    if (this.#stop.signal.aborted) wait.abort(this.#stop.signal.reason);
+    if (this.#shutdown.ended.aborted) wait.abort(this.#shutdown.ended.reason);
     this.#waits.add(wait);
     try {
       await this.#waitUntil(position, wait.signal);
@@ -129,8 +140,8 @@ export class OpenFollower implements Follower {
     return this;
   }
 
-  close(): Promise<void> {
-    this.#stop.abort(closedError());
+  async close(options?: CloseOptions): Promise<void> {
+    void this.#shutdown.drain(this.#plan.store.kv.clock, parseGraceMs(options), closedError());
     return this.done;
   }
 
@@ -140,32 +151,32 @@ export class OpenFollower implements Follower {
 
   async #run(first: Promise<void>): Promise<void> {
     const { kv } = this.#plan.store;
-    const { signal } = this.#stop;
+    const signal = this.#shutdown.draining;
     let registering: Promise<void> | undefined = first;
     for (let failures = 0; !signal.aborted; registering = undefined) {
       const startMs = kv.clock.nowMs();
       try {
         await (registering ?? this.#register());
-        await this.#standBy();
-        await this.#follow();
+        await this.#marker.withdraw({ signal });
+        const mismatch = await this.#follow();
+        if (mismatch !== undefined) await this.#standBy(mismatch);
       } catch (error) {
         if (signal.aborted) return;
         if (!KvorumError.is(error, 'CLOSED')) this.#report(error);
-        if (isFinal(error)) this.#stop.abort(error);
+        if (isFinal(error)) this.#shutdown.end(error);
         failures = kv.clock.nowMs() - startMs > 10_000 ? 1 : failures + 1;
-        if (!(await pause(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal)))
-          this.#stop.abort(closedError());
+        if (!(await pause(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal))) return;
       }
     }
   }
 
   /**
    * Creates the cursor, or adds this process's event types to it. A process that has no handlers for the
-   * added types then stops following, so that it cannot skip those events.
+   * added types then stops at the first such event instead of passing over it.
    */
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;
-    const { signal } = this.#stop;
+    const signal = this.#shutdown.draining;
     await store.check(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
@@ -174,53 +185,82 @@ export class OpenFollower implements Follower {
       const { cursor = { kind, types: [], position } } = state;
       const all = [...new Set([...cursor.types, ...types])].sort();
       const isKnown = state.cursor !== undefined && all.length === cursor.types.length;
-      isDone =
-        isKnown ||
-        missingTypes(this.#plan, cursor).length > 0 ||
-        (await writeCursor(store.kv, state, { ...cursor, types: all }, signal));
+      isDone = isKnown || (await writeCursor(store.kv, state, { ...cursor, types: all }, signal));
     }
     this.#onStarted();
   }
 
-  /** Waits while the cursor lists event types for which this process has no handler. */
-  async #standBy(): Promise<void> {
-    for (let isReported = false; ; isReported = true) {
+  /** Leaves the lock to other processes until the event is done or its type is dropped. */
+  async #standBy({ event, error }: Mismatch): Promise<void> {
+    const { kv } = this.#plan.store;
+    if (this.#mismatchAt !== event.position) this.#errors.emit(error);
+    this.#mismatchAt = event.position;
+    this.#error = errorRecordOf(error);
+    const endMs = kv.clock.nowMs() + standByMsMax;
+    for (let leftMs = standByMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
       const { cursor, revision } = await this.#readOwnCursor();
-      const missing = cursor === undefined ? [] : missingTypes(this.#plan, cursor);
-      if (missing.length === 0) return;
-      const message = `the follower ${this.#plan.name} also handles ${missing.join(', ')}, so this process stands by; add the handlers, or give them as undefined to drop them`;
-      if (!isReported) this.#report(new KvorumError('CONFLICT', message, { details: { missing } }));
-      const { kv } = this.#plan.store;
-      await waitForChange(kv, [onlyKey(this.#key)], revision, this.#stop.signal);
-      await pause(kv.clock, 1_000, this.#stop.signal);
+      if (cursor === undefined || cursor.position >= event.position || !cursor.types.includes(event.type)) {
+        this.#error = undefined;
+        return;
+      }
+      await waitForChange(kv, [onlyKey(this.#key)], revision, this.#shutdown.draining, leftMs);
     }
   }
 
-  async #follow(): Promise<void> {
+  async #follow(): Promise<Mismatch | undefined> {
     const { store, name, ttlMs } = this.#plan;
-    const stopped = this.#stop.signal;
-    const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: stopped });
-    const loop = new AbortController();
-    const end = (): void => loop.abort(stopped.aborted ? stopped.reason : lock.signal.reason);
-    for (const signal of [stopped, lock.signal]) signal.addEventListener('abort', end);
-    if (stopped.aborted || lock.signal.aborted) end();
+    const marker = this.#marker;
+    const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: this.#shutdown.draining });
+    const shutdown = new Shutdown();
+    const unlink = shutdown.link(this.#shutdown);
+    let withdrawing: Promise<void> | undefined;
+    const withdraw = (): Promise<void> =>
+      (withdrawing ??= marker.withdraw({ timeoutMs: releaseMsMax }).catch(() => undefined));
+    const onLost = (): void => {
+      if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.noteLostLock();
+      // A closing client accepts requests only until it has revoked its leases, so this cannot wait.
+      void withdraw();
+      shutdown.end(lock.signal.reason);
+    };
+    lock.signal.addEventListener('abort', onLost);
+    if (lock.signal.aborted) onLost();
     this.#isFollowing = true;
-    this.#error = undefined;
     try {
-      await new FollowLoop(this.#plan, loop.signal, (error) => this.#errors.emit(error)).run();
-    } catch (error) {
-      loop.signal.throwIfAborted();
-      throw error;
+      return await this.#runLoop(shutdown);
     } finally {
       this.#isFollowing = false;
-      stopped.removeEventListener('abort', end);
-      await lock[Symbol.asyncDispose]();
+      unlink();
+      lock.signal.removeEventListener('abort', onLost);
+      const time = this.#shutdown.draining.aborted ? { timeoutMs: releaseMsMax } : {};
+      await Promise.all([withdraw(), lock.release(time).catch(() => undefined)]);
+    }
+  }
+
+  async #runLoop(shutdown: Shutdown): Promise<Mismatch | undefined> {
+    const loop = new FollowLoop(this.#plan, {
+      shutdown,
+      marker: this.#marker,
+      report: (error) => this.#errors.emit(error),
+      onProgress: () => (this.#error = undefined),
+    });
+    const { ended } = this.#shutdown;
+    let onEnded = (): void => undefined;
+    // A commit cannot be aborted, and a close must not wait for it through an outage.
+    const stopped = new Promise<undefined>((resolve) => (onEnded = () => resolve(undefined)));
+    ended.addEventListener('abort', onEnded);
+    try {
+      return await Promise.race([loop.run(), stopped]);
+    } catch (error) {
+      shutdown.ended.throwIfAborted();
+      throw error;
+    } finally {
+      ended.removeEventListener('abort', onEnded);
     }
   }
 
   async #readOwnCursor(): ReturnType<typeof readCursor> {
     const { store, name, kind } = this.#plan;
-    const state = await readCursor(store.kv, this.#key, { signal: this.#stop.signal });
+    const state = await readCursor(store.kv, this.#key, { signal: this.#shutdown.draining });
     const found = state.cursor?.kind ?? kind;
     if (found === kind) return state;
     if (found === 'forgotten') throw this.#forgottenError();

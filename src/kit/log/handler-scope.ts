@@ -2,16 +2,21 @@
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
-import { invalid, type BytesLike } from '../../client/internal.js';
+import { formatKey, invalid, keyOf, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedError = (): Error =>
   invalid('the handler returned while it was still reading or writing; await every call that uses its tx');
 
+const namedKeysMax = 5;
+
 export class HandlerScope extends ForwardingScope {
   readonly #reads = new Set<Promise<unknown>>();
   readonly #state: { isClosed: boolean; isUsedLate: boolean };
   #hasReturned = false;
+  /** The first keys that were read, and whether more was, for the message about a lasting conflict. */
+  readonly #keysRead: BytesLike[] = [];
+  #hasReadMore = false;
 
   constructor(tx: TransactionScope) {
     const state = { isClosed: false, isUsedLate: false };
@@ -28,11 +33,24 @@ export class HandlerScope extends ForwardingScope {
     return this.#state.isUsedLate;
   }
 
-  override get(key: BytesLike): Promise<Entry | undefined> {
-    return this.#track(() => super.get(key));
+  get isReading(): boolean {
+    return this.#reads.size > 0;
+  }
+
+  describeReads(): string {
+    const named = new Set(this.#keysRead.map((key) => formatKey(keyOf(key))));
+    return [...named, ...(this.#hasReadMore ? ['further keys or ranges'] : [])].join(', ');
+  }
+
+  override async get(key: BytesLike): Promise<Entry | undefined> {
+    const entry = await this.#track(() => super.get(key));
+    if (this.#keysRead.length < namedKeysMax) this.#keysRead.push(key);
+    else this.#hasReadMore = true;
+    return entry;
   }
 
   override range(selection?: RangeStep['range']): Promise<Entry[]> {
+    this.#hasReadMore = true;
     return this.#track(() => super.range(selection));
   }
 

@@ -119,7 +119,7 @@ export interface Blocked {
   readonly position: string;
   /** The latest error. */
   readonly error: ErrorRecord;
-  /** The attempts that have failed. */
+  /** The attempts that have failed; 0 if the event waits for a process that can handle it. */
   readonly attempts: number;
   /** When the first attempt failed, in Unix milliseconds. */
   readonly sinceMs: number;
@@ -130,7 +130,7 @@ export interface Cursor {
   readonly kind: 'follow' | 'on' | 'forgotten';
   /** All events up to this one are done. Empty before the first. */
   readonly position: string;
-  /** The types that have a handler, sorted. */
+  /** The types that have a handler in some release and were not dropped, sorted. */
   readonly types: readonly string[];
   readonly blocked?: Blocked | undefined;
   /** How many processes in a row began at this position and recorded neither progress nor an error. */

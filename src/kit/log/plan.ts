@@ -1,9 +1,11 @@
 // Validates the name, handlers and options of an event log consumer (follower), and bundles them as its
 // settings.
 
+import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, ttlOf } from '../../client/internal.js';
 import { checkInteger, checkName } from '../common/arguments.js';
 import type { BatchWork } from './batch.js';
+import type { PageEvent } from './event-reader.js';
 import type { Cursor } from './layout.js';
 import type { LogStore } from './store.js';
 import type { FollowOptions } from './types.js';
@@ -26,9 +28,27 @@ export interface FollowerPlan {
   readonly work: BatchWork;
 }
 
-/** The types of a cursor that this software neither handles nor has dropped. */
-export function missingTypes({ types, dropped }: FollowerPlan, cursor: Cursor): string[] {
-  return cursor.types.filter((type) => !types.includes(type) && !dropped.includes(type));
+/**
+ * The types that a cursor should list while this software follows. Those of other releases stay unless they are dropped,
+ * so that their events are not passed over.
+ */
+export function wantedTypes({ types, dropped }: FollowerPlan, cursor: Cursor): string[] {
+  return [...new Set([...cursor.types.filter((type) => !dropped.includes(type)), ...types])].sort();
+}
+
+/** Says why an event needs other software than this, if it does. */
+export function mismatchError(
+  { store, name, types }: FollowerPlan,
+  { type, record }: PageEvent,
+): KvorumError | undefined {
+  if (record === undefined || record instanceof KvorumError) return undefined;
+  if (!types.includes(type)) {
+    const message = `the follower ${name} also handles ${type}, so events of that type wait for a process with the handler; add it, or give it as undefined to drop the type`;
+    return new KvorumError('CONFLICT', message, { details: { missing: [type] } });
+  }
+  if (!store.formats.isNewer(record)) return undefined;
+  const message = `an event of the type ${type} has a newer version than this process knows, so it waits for a process of the follower ${name} that knows that version`;
+  return new KvorumError('INVALID_VALUE', message, { details: { id: record.header.id, type } });
 }
 
 export function checkFollowerName(name: unknown): string {

@@ -4,7 +4,7 @@
 // and later events of the same stream.
 
 import { checkOptions } from '../common/arguments.js';
-import type { Running } from '../common/running.js';
+import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
 import { schemaless, type Format } from '../common/values.js';
 import { Layout } from '../task/layout.js';
 import { retryOptionNames, retrySettingsOf } from '../task/settings.js';
@@ -96,6 +96,7 @@ export class OpenSubscription implements Subscription {
   readonly started: Promise<void>;
   readonly #follower: OpenFollower;
   readonly #worker: Running<WorkerStatus>;
+  #isClosing = false;
 
   constructor(store: LogStore, name: string, given: unknown, options: OnOptions) {
     const known = ['from', 'parallel', 'ttlMs', ...retryOptionNames] as const;
@@ -110,7 +111,7 @@ export class OpenSubscription implements Subscription {
     this.#follower = new OpenFollower(plan);
     this.started = this.#follower.started;
     // If the follower stops permanently, for example after `log.forget`, its worker must stop too.
-    void this.#follower.done.then(() => this.#worker.close());
+    void this.#follower.done.then(() => (this.#isClosing ? undefined : this.#worker.close()));
   }
 
   async status(): Promise<SubscriptionStatus> {
@@ -129,8 +130,10 @@ export class OpenSubscription implements Subscription {
     return this;
   }
 
-  async close(): Promise<void> {
-    await Promise.all([this.#follower.close(), this.#worker.close()]);
+  async close(options?: CloseOptions): Promise<void> {
+    const graceMs = parseGraceMs(options);
+    this.#isClosing = true;
+    await Promise.all([this.#follower.close({ graceMs }), this.#worker.close({ graceMs })]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

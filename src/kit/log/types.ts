@@ -87,7 +87,7 @@ export interface ReadStreamOptions extends CallOptions {
 export interface FollowOptions {
   /** Where a new follower starts: at the oldest event (default) or after the newest. Ignored for a known name. */
   readonly from?: 'first' | 'now' | undefined;
-  /** The most events that one commit covers. 1 to 256; default 256. */
+  /** The most events that one commit covers. 1 to 256; default 256. A batch also ends after one second. */
   readonly batch?: number | undefined;
   /** Awaited after the handlers of a batch and before its commit. If it fails, the events are handled again. */
   readonly flush?: ((context: { readonly signal: AbortSignal }) => unknown) | undefined;
@@ -121,11 +121,11 @@ export interface FollowerStatus extends FollowerReport {
   /**
    * - `following`: this process handles the events.
    * - `blocked`: it would, but the next event keeps failing.
-   * - `standby`: it waits for the lock, or lacks a handler for one of `types`.
+   * - `standby`: it waits for the lock, or the next event needs a handler or schema version that it lacks.
    * - `closed`: it was closed, or has stopped permanently.
    */
   readonly state: 'following' | 'blocked' | 'standby' | 'closed';
-  /** The latest error, other than a handler's, that kept this process from following since it last took the lock. */
+  /** The latest error, other than a handler's, that kept this process from following since it last made progress. */
   readonly error: ErrorRecord | undefined;
 }
 

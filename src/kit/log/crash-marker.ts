@@ -1,0 +1,57 @@
+// Detects an event that ends every process which handles it. Such a handler cannot record an error, so a process
+// counts itself in the cursor's `starts` before its first batch, and any progress or error clears the count. A
+// process that stops for another reason takes its count back.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/index.js';
+import { sendUntilKnown } from '../common/commit.js';
+import { blockedCursor } from './batch.js';
+import { cursorMove, type CursorState } from './cursors.js';
+import type { PageEvent } from './event-reader.js';
+
+/**
+ * How many times in a row a lost lock is blamed on the cluster. After that, the likely cause is a handler that blocks
+ * the event loop.
+ */
+const excusedLossesMax = 2;
+
+export class CrashMarker {
+  readonly #kv: Kvorum;
+  /** The cursor as it was before this process counted itself, with the `modRevision` of that write. */
+  #unmarked: CursorState | undefined;
+  #losses = 0;
+
+  constructor(kv: Kvorum) {
+    this.#kv = kv;
+  }
+
+  /** `event` is the first after the cursor. */
+  async mark(state: CursorState, event: PageEvent, signal: AbortSignal): Promise<void> {
+    const kv = this.#kv;
+    const { starts = 0 } = state.cursor;
+    const message = `${starts} processes in a row ended or lost their lock while handling this event`;
+    const failure = { event, error: new KvorumError('LOCK_LOST', message) };
+    const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
+    const move = cursorMove(state, { ...cursor, starts: starts + 1 });
+    const { response } = await sendUntilKnown(kv, () => kv.txn(move, { signal }), signal);
+    if (response.succeeded) this.#unmarked = { ...state, modRevision: response.revision };
+  }
+
+  /** Called after a commit that has cleared the count. */
+  noteProgress(): void {
+    this.#unmarked = undefined;
+    this.#losses = 0;
+  }
+
+  noteLostLock(): void {
+    if (this.#unmarked !== undefined && ++this.#losses > excusedLossesMax) this.#unmarked = undefined;
+  }
+
+  /** Takes the count back, unless the cursor has changed since. It may be called again after an error. */
+  async withdraw(options: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<void> {
+    const state = this.#unmarked;
+    if (state === undefined) return;
+    await this.#kv.txn(cursorMove(state, state.cursor), options);
+    if (this.#unmarked === state) this.#unmarked = undefined;
+  }
+}

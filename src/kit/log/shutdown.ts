@@ -1,0 +1,44 @@
+// The three stages in which a follower stops. A graceful close passes through them one by one. A lost lock or a
+// permanent error reaches the last at once.
+
+import type { Kvorum } from '../../client/index.js';
+
+/** How long a closing follower may take to flush and commit after its grace period. */
+const commitMsMax = 2_000;
+
+export class Shutdown {
+  readonly #stages = [new AbortController(), new AbortController(), new AbortController()] as const;
+  /** No further handler may begin, and waits end. */
+  readonly draining: AbortSignal = this.#stages[0].signal;
+  /** The running handler is aborted. Those before it may still commit. */
+  readonly overdue: AbortSignal = this.#stages[1].signal;
+  /** Nothing more is committed. */
+  readonly ended: AbortSignal = this.#stages[2].signal;
+
+  /** Never rejects. Of several calls, the one with the earliest deadline decides. */
+  async drain(clock: Kvorum['clock'], graceMs: number, reason: unknown): Promise<void> {
+    const sleep = (ms: number): Promise<void> =>
+      clock.sleep(ms, { signal: this.ended }).catch(() => undefined);
+    this.#stages[0].abort(reason);
+    if (graceMs > 0) await sleep(graceMs);
+    this.#stages[1].abort(reason);
+    await sleep(commitMsMax);
+    this.end(reason);
+  }
+
+  end(reason: unknown): void {
+    // The last stage comes first, so that a listener of an earlier one sees that no commit is possible.
+    for (const stage of this.#stages.toReversed()) stage.abort(reason);
+  }
+
+  /** Makes this shutdown reach each stage with `parent`, until the returned function is called. */
+  link(parent: Shutdown): () => void {
+    const unlinks = [parent.draining, parent.overdue, parent.ended].map((signal, at) => {
+      const follow = (): void => this.#stages[at]?.abort(signal.reason);
+      signal.addEventListener('abort', follow);
+      if (signal.aborted) follow();
+      return (): void => signal.removeEventListener('abort', follow);
+    });
+    return () => unlinks.forEach((unlink) => unlink());
+  }
+}

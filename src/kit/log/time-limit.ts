@@ -1,0 +1,52 @@
+// Runs a handler or `flush` of a follower with a time limit and an abort signal of its own.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/index.js';
+
+export interface TimeLimit {
+  readonly clock: Kvorum['clock'];
+  /** Names the function in the error. */
+  readonly what: string;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+const timeouts = new WeakSet<object>();
+
+/** Tells the TIMEOUT of `runLimited` from one that the function threw. */
+export function isOverTimeLimit(error: unknown): boolean {
+  return error instanceof KvorumError && timeouts.has(error);
+}
+
+/** Calls `fn`, and stops waiting for it at the time limit or when `signal` aborts. */
+export async function runLimited(
+  { clock, what, timeoutMs, signal }: TimeLimit,
+  fn: (controller: AbortController) => unknown,
+): Promise<void> {
+  signal.throwIfAborted();
+  const controller = new AbortController();
+  const result = fn(controller);
+  if (typeof (result as { then?: unknown } | null | undefined)?.then !== 'function') return;
+  let fail: (error: unknown) => void = () => undefined;
+  const ended = new Promise<never>((_, reject) => {
+    fail = (error) => {
+      reject(error instanceof Error ? error : new Error(String(error)));
+      controller.abort(error);
+    };
+  });
+  const onAbort = (): void => fail(signal.reason);
+  const cancel = clock.setTimer(timeoutMs, () => {
+    const message = `${what} did not finish within ${timeoutMs} ms`;
+    const error = new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
+    timeouts.add(error);
+    fail(error);
+  });
+  signal.addEventListener('abort', onAbort);
+  if (signal.aborted) onAbort();
+  try {
+    await Promise.race([result, ended]);
+  } finally {
+    cancel();
+    signal.removeEventListener('abort', onAbort);
+  }
+}
