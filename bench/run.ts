@@ -56,6 +56,10 @@ async function main([name, ...options]: string[]): Promise<void> {
     console.log(header.replace(/^\/\/ ?/gm, ''));
     return;
   }
+  const defaultNode = readFileSync(new URL('../.nvmrc', import.meta.url), 'utf8').trim();
+  if (!process.version.startsWith(`v${defaultNode}.`)) {
+    console.error(`this is Node ${process.version}: measure figures for the manual on Node ${defaultNode}`);
+  }
   if (!options.includes('--no-build')) {
     const cwd = new URL('..', import.meta.url);
     if (spawnSync('npm run build', { cwd, shell: true, stdio: 'inherit' }).status !== 0) {

@@ -21,9 +21,16 @@ export function toByteString(bytes: Uint8Array): ByteString {
   return asBuffer(bytes).toString('latin1');
 }
 
-/** The bytes of a `ByteString`. */
+/** The bytes of a `ByteString`, from the same pool as `pooledBytes`. */
 export function fromByteString(text: ByteString): Uint8Array {
   return Buffer.from(text, 'latin1');
+}
+
+/** Like `fromByteString`, but in memory of its own, for bytes that an application may keep. */
+export function unpooledBytes(text: ByteString): Uint8Array {
+  const bytes = Buffer.alloc(text.length);
+  writeByteString(bytes, 0, text);
+  return bytes;
 }
 
 /** The same memory seen as a Node Buffer, without copying. */
@@ -34,7 +41,8 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 
 /**
  * Allocates uninitialized bytes. Small buffers come from Node's shared pool, which is ten times faster than a
- * separate allocation. Use it only for short-lived data.
+ * separate allocation. Use it only for short-lived data: each buffer keeps its whole block of the pool alive,
+ * which is 8 KiB, or 64 KiB on Node 26.
  */
 export function pooledBytes(length: number): Buffer {
   return Buffer.allocUnsafe(length);

@@ -1,7 +1,7 @@
 // `Entry`, one version of one key as the client returns it. An entry owns a copy of its bytes, so holding it
 // does not retain the network message and no other code can change them.
 
-import { asBuffer, copyBytes, fromByteString, type ByteString } from '../base/bytes.js';
+import { asBuffer, copyBytes, unpooledBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, Revision } from '../kv/commands.js';
 import { printableBytes } from './printable.js';
@@ -43,7 +43,7 @@ export class Entry {
 
   /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
-    return fromByteString(this.#key);
+    return unpooledBytes(this.#key);
   }
 
   /** Decodes the value as UTF-8. Invalid bytes become U+FFFD. */

@@ -1,7 +1,7 @@
 // Computes the successor of a key or prefix. Keys have a maximum length, so the successor is not always the
 // key plus a zero byte: for a key of maximum length it is the first key that does not have it as a prefix.
 
-import { fromByteString, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
+import { unpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { boundOf, keyOf } from './arguments.js';
 import { storeLimits } from './engine/limits.js';
@@ -43,7 +43,7 @@ export function restAfter({ start, end }: KeyRange, key: ByteString, reverse: bo
  */
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
   const end = endOfPrefix(boundOf(prefix, 'prefix'));
-  return end === undefined ? undefined : fromByteString(end);
+  return end === undefined ? undefined : unpooledBytes(end);
 }
 
 /**
@@ -60,6 +60,6 @@ export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
  */
 export function keyAfter(key: BytesLike): Uint8Array {
   const next = nextKey(keyOf(key));
-  if (next !== undefined) return fromByteString(next);
+  if (next !== undefined) return unpooledBytes(next);
   throw new KvorumError('INVALID_ARGUMENT', 'key is the largest possible key: no key comes after it');
 }

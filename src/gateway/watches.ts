@@ -99,11 +99,7 @@ export class Watches {
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     const { node, env } = this.context;
     const argument = this.isClosed ? stoppedError() : argumentOf(request, creditBytes);
-    if (argument instanceof KvorumError) {
-      const ended = { data: () => undefined, end: () => reader.end(argument) };
-      const handle = rejectedStream(argument, ended, (callback) => env.timers.defer(callback));
-      return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };
-    }
+    if (argument instanceof KvorumError) return this.rejected(argument, reader);
     const caller = this.callers.of(principal);
     const watch = new LocalWatch(this.context, caller, reader);
     const { requestId } = watch;
@@ -119,6 +115,13 @@ export class Watches {
       creditBytes,
     });
     return watch;
+  }
+
+  /** Not inlined in `open`, whose closures would then keep the pooled argument alive as long as the watch. */
+  private rejected(error: KvorumError, reader: WatchReader): WatchHandle {
+    const ended = { data: () => undefined, end: () => reader.end(error) };
+    const handle = rejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
+    return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };
   }
 
   /** Passes the queued events to their readers. */

@@ -218,8 +218,10 @@ describe('an installed package', () => {
       }`,
     );
     await runInProject(`
-      import { register } from 'node:module';
-      register(${JSON.stringify(pathToFileURL(hooks).href)});
+      import module from 'node:module';
+      const hooks = ${JSON.stringify(pathToFileURL(hooks).href)};
+      if (module.registerHooks === undefined) module.register(hooks);
+      else module.registerHooks(await import(hooks));
       await import('kvorum');
     `);
     const loaded = readFileSync(record, 'utf8')

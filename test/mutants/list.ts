@@ -4,6 +4,7 @@ import { accessFileMutants } from './access-file.js';
 import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
 import { consoleMutants } from './console.js';
+import { bufferPoolMutants } from './buffer-pool.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
@@ -61,6 +62,7 @@ export const mutants: readonly Mutant[] = [
   ...principalMutants,
   ...gatewayMutants,
   ...slotMutants,
+  ...bufferPoolMutants,
   ...snapshotMutants,
   ...levelSnapshotMutants,
   ...scanMutants,

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { service } from './projects.js';
 import { finish, Workspace, type Outcome } from './workspace.js';
 
-const nodeVersions = [22, 24];
+const nodeVersions = [22, 24, 26];
 const machine = `${process.platform}-${process.arch}`;
 const bun = `@oven/bun-${machine.replace('arm64', 'aarch64')}`;
 const deno = `@deno/${machine}${process.platform === 'linux' ? '-glibc' : ''}`;

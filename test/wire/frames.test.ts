@@ -193,7 +193,9 @@ describe('an encoded message', () => {
     const later = Array.from({ length: 500 }, () => encodeClientFrames(ping));
     expect(Buffer.from(first).toString('hex')).toBe(copy);
     expect(huge.buffer.byteLength).toBe(huge.length);
-    for (const message of later) expect(message.buffer.byteLength).toBeLessThanOrEqual(Buffer.poolSize);
+    // Node 26 pads a block of the pool beyond `Buffer.poolSize`, to align it.
+    const blockBytes = Buffer.allocUnsafe(1).buffer.byteLength;
+    for (const message of later) expect(message.buffer.byteLength).toBeLessThanOrEqual(blockBytes);
   });
 
   it("truncates error text to the receiver's limit", () => {

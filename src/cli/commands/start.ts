@@ -8,6 +8,7 @@ import type { BackupFile } from '../../server/backup/file.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
+import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
 import { visible } from '../../base/escapes.js';
@@ -169,6 +170,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
   steadyHeapGrowth(process.execArgv);
+  limitBufferPool();
   const stopRequested = listenForStop();
   const stopping = new AbortController();
   let server: RunningServer | undefined = undefined;

@@ -1,6 +1,6 @@
 // Implements `history`, `diff` and `undo` from pages of changes. An undo must never overwrite a later write.
 
-import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { unpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type {
   ChangeRecord,
@@ -188,7 +188,7 @@ function differenceOf(
   after: KeyRecord | undefined,
 ): Difference {
   const [old, now] = [before, after].map((record) => (record === undefined ? undefined : new Entry(record)));
-  const bytes = fromByteString(key);
+  const bytes = unpooledBytes(key);
   return { key: bytes, keyText: Buffer.from(bytes).toString('utf8'), before: old, after: now };
 }
 

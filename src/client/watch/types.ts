@@ -1,6 +1,6 @@
 // The public types of watches and live views.
 
-import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { unpooledBytes, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions, WatchPosition } from '../options.js';
@@ -33,7 +33,7 @@ export class WatchEvent {
 
   /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
-    return fromByteString(this.#key);
+    return unpooledBytes(this.#key);
   }
 
   /** The key decoded as UTF-8. Invalid bytes become U+FFFD. */

@@ -1,6 +1,7 @@
 // The single entry point for requests and new streams, from any protocol or from within the process. Each
 // arrives here with its caller and is routed, through access control, to the services of the current replica.
 
+import { copyBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic } from '../../wire/clients/backups.js';
 import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
@@ -103,9 +104,11 @@ export class Dispatcher {
 
   private guarded(topic: string, topicOf: (services: DispatchTargets) => StreamTopic): StreamTopic {
     return {
-      open: (argument, out, caller) => {
+      open: (received, out, caller) => {
         const services = this.options.services();
         if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
+        // The stream keeps its argument for later access checks, and a view would keep the whole message alive.
+        const argument = copyBytes(received);
         const open = (): StreamSource => topicOf(services).open(argument, out, caller);
         return services.access.openStream({ kind: 'openStream', topic, argument, caller, out, open });
       },
