@@ -4,6 +4,9 @@ import type { NodeParts } from '../server/server.js';
 import type { Backend } from './backend.js';
 import { mountEtcdApi } from './etcd/mount.js';
 import { apiPrefix, createHttpApi } from './http/api.js';
+import { lazyImport } from './lazy-import.js';
+
+const importPages = lazyImport(() => import('./console/pages.js'));
 
 export interface MountedAdapter {
   /** Called after the node has stopped and the backend has failed its pending calls, before the port closes. */
@@ -32,7 +35,7 @@ export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: st
     };
     network.mount(apiPrefix, http.handle);
     network.mount('/console', async (request) => {
-      const { servePage } = await import('./console/pages.js');
+      const { servePage } = await importPages();
       return servePage(request, http.browserRules, page);
     });
   }

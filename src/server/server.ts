@@ -30,6 +30,7 @@ import { nodeBackupScheduler } from './backup/node-scheduler.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
+import { containTimers } from './error-boundary.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
 import { ClusterView } from './cluster/cluster-view.js';
@@ -276,7 +277,8 @@ async function startInDirectory(
   const metrics = metricsOf(node, listeners, logs, { scrubber, backups }, config);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, directory, node, report);
-  const mounted = mount({ node, env: systemEnv, listeners, metrics, options, report });
+  const env = { ...systemEnv, timers: serviceTimers(node) };
+  const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
     closeAll([metrics, leases, scrubber, backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
@@ -298,6 +300,20 @@ async function startInDirectory(
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };
+}
+
+/**
+ * Timers for the services beside the node. An error in a callback stops the node instead of reaching the host
+ * process. Unlike the node's own timers they still fire after it has stopped, while the services close.
+ */
+function serviceTimers(node: ServerNode): Timers {
+  return containTimers(systemTimers, (run) => {
+    try {
+      run();
+    } catch (error) {
+      node.abort(error instanceof Error ? error : new Error(String(error)));
+    }
+  });
 }
 
 function statsOf(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes'> {
@@ -348,7 +364,7 @@ function metricsOf(
     ...jobs,
     audit,
     clock: systemClock,
-    timers: systemTimers,
+    timers: serviceTimers(node),
     electionTimeoutMs: raft.electionTimeoutMsMin,
     version: packageVersion,
     lostLogLines: () => log.lostLines,
@@ -363,7 +379,12 @@ function anonymousLeasesOf(
 ): AnonymousLeases {
   const areLetIn = tls?.clients !== 'required';
   return new AnonymousLeases({
-    ...{ timers: systemTimers, entropy: systemEntropy, report, disk, node, areLetIn },
+    timers: serviceTimers(node),
+    entropy: systemEntropy,
+    report,
+    disk,
+    node,
+    areLetIn,
   });
 }
 

@@ -332,7 +332,7 @@ export class WebSocketNetwork implements Network {
    */
   private enforceBufferBudget(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
-    if (process.memoryUsage().arrayBuffers < bytesMax / 2) return;
+    if (offHeapBytes() < bytesMax / 2) return;
     const eviction = selectEvictions(this.bufferHolders(), bytesMax);
     if (eviction === undefined) return;
     const { heldBytes, holders } = eviction;
@@ -381,4 +381,13 @@ export class WebSocketNetwork implements Network {
 function discard(webSocket: WebSocket): void {
   webSocket.on('error', () => undefined);
   webSocket.terminate();
+}
+
+/** The memory in buffers, or `Infinity` if it is unknown: on Linux, measuring needs a free file descriptor. */
+function offHeapBytes(): number {
+  try {
+    return process.memoryUsage().arrayBuffers;
+  } catch {
+    return Infinity;
+  }
 }

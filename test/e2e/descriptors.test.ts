@@ -4,13 +4,14 @@
 import { writeFileSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { ownVersions } from '../../src/wire/versions.js';
 import { freePorts } from '../ports.js';
-import { until } from '../waiting.js';
+import { aWhile, until } from '../waiting.js';
 import {
   commandPath,
   connectTo,
@@ -91,4 +92,30 @@ test('a connection storm beyond a low limit is rejected without affecting other 
   for (let round = 0; round < 20; round++) await client.put('large', new Uint8Array(30_000));
   expect(node.child.exitCode).toBeNull();
   expect(node.stderr()).not.toMatch(/nodeFailed|damaged/);
+});
+
+test('an embedded node survives while its host holds every descriptor, and throws nothing into it', async () => {
+  const [port = 0] = await freePorts(1);
+  const host = fileURLToPath(new URL('greedy-host.js', import.meta.url));
+  const parts = [
+    '-c',
+    'ulimit -n 256; exec "$@"',
+    'sh',
+    process.execPath,
+    host,
+    `${port}`,
+    temporaryDirectory(),
+  ];
+  const program = startProgram('sh', parts, { keepsInput: true });
+  await untilPrints(program, /holding/);
+  // The node's periodic work runs during the shortage.
+  await aWhile(1_000);
+  program.child.stdin?.end();
+  const { code, stdout, stderr } = await program.result;
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  expect(JSON.parse(stdout.replace('holding', ''))).toEqual({
+    keys: 20,
+    etcdStatus: 200,
+    stopped: 'cleanly',
+  });
 });

@@ -37,4 +37,16 @@ export const scanMutants: readonly Mutant[] = [
       { file: database, find: 'hasOpenedAll && !/ignoring error/i.test(text)', replace: 'hasOpenedAll' },
     ],
   },
+  {
+    id: 'SCAN5',
+    name: 'reads go to a database that is being reopened',
+    test: { file: 'test/storage/leveldb-reopen.e2e.test.ts', name: 'is reopened' },
+    edits: [
+      {
+        file: 'storage/leveldb/gated-database.ts',
+        find: '(this.standby ?? this.database)',
+        replace: 'this.database',
+      },
+    ],
+  },
 ];

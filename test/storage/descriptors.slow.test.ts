@@ -61,6 +61,9 @@ describe('a shortage of descriptors', () => {
       true,
     ],
     [Object.assign(new Error('Corruption: bad block'), { code: 'LEVEL_CORRUPTION' }), false],
+    [new Error('IO error: /d/5.ldb: Too many open files'), true],
+    [new Error('IO error: /d/5.ldb: No file descriptors available'), true],
+    [new Error('IO error: /d/5.ldb: Input/output error'), false],
     [undefined, false],
   ])('%o: %s', (error, is) => {
     expect(isOutOfDescriptors(error)).toBe(is);
@@ -107,6 +110,19 @@ describe('a shortage of descriptors', () => {
     });
     expect([value, tries]).toEqual([5, 15]);
     expect(system.kinds).toEqual(['descriptorsShort', 'descriptorsAgain']);
+  });
+
+  it('lasts while only the spares are free, and leaves half of them to synchronous calls', async () => {
+    const system = new System(2);
+    const descriptors = system.descriptors();
+    let tries = 0;
+    await descriptors.retryAsync('open many files', () => {
+      // The last attempts keep what they get.
+      if (++tries > 11) system.free = 0;
+      return tries < 14 ? Promise.reject(missing('EMFILE')) : Promise.resolve();
+    });
+    expect(descriptors.retrySync('open', () => system.open())).toBe(1);
+    expect(system.pauses).toBe(0);
   });
 
   it('is not assumed when a call keeps failing although descriptors are available', async () => {

@@ -4,6 +4,7 @@
 import { etcdDefaults } from '../../server/config/etcd.js';
 import type { NodeParts } from '../../server/server.js';
 import type { Backend } from '../backend.js';
+import { lazyImport } from '../lazy-import.js';
 import type { EtcdSettings } from './context.js';
 import type { GrpcServer } from './grpc/server.js';
 import type { JsonGateway } from './json/gateway.js';
@@ -19,7 +20,8 @@ const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version', '/health'];
 export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
   const { network } = parts.listeners;
   let loading: Promise<Loaded> | undefined;
-  const loaded = (): Promise<Loaded> => (loading ??= load(backend, parts));
+  const loadOnce = lazyImport(() => load(backend, parts));
+  const loaded = (): Promise<Loaded> => (loading = loadOnce());
   if (parts.options.cluster.etcd?.enabled !== false) {
     for (const prefix of jsonPrefixes)
       network.mount(prefix, async (request) => (await loaded()).json.handle(request));

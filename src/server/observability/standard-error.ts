@@ -14,7 +14,7 @@ export function openStandardError(): LogOutput {
     write: (bytes, done) => write(target, bytes, done),
     writeSync: (bytes) => writeSync(target, bytes),
     close: () => {
-      if (own !== undefined) close(own);
+      if (own !== undefined) close(own, () => undefined);
     },
   };
 }

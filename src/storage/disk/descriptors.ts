@@ -33,11 +33,12 @@ const pauseMsMin = 5;
 const pauseMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
 const futileRetriesMax = 10;
-/**
- * A synchronous retry blocks the whole process, so it is limited to this many attempts, with exponential
- * backoff.
- */
-const syncPausesMax = 8;
+/** With this many free descriptors, a failure is not caused by a shortage. Opening a store needs several. */
+const plentyDescriptors = 12;
+/** A synchronous retry blocks the whole process, so it gives up after pausing for this long in total. */
+const syncWaitMsMax = 5_000;
+/** The system's text for EMFILE and ENFILE, which is all that LevelDB reports. The second is musl's. */
+const shortageText = /Too many open files|No file descriptors available/i;
 
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
@@ -49,10 +50,12 @@ const systemCalls: DescriptorCalls = {
 
 /** Whether the error means that the process or the system is out of file descriptors. */
 export function isOutOfDescriptors(error: unknown): boolean {
-  if (/\b(EMFILE|ENFILE)\b|Too many open files/i.test(errnoOf(error) ?? '')) return true;
-  // LevelDB reports its own code and the system's error text, not the errno name.
-  if (!(error instanceof Error) || !('code' in error) || !/^LEVEL_/.test(String(error.code))) return false;
-  return /Too many open files/i.test(error.message) || isOutOfDescriptors(error.cause);
+  const errno = errnoOf(error) ?? '';
+  if (/\b(EMFILE|ENFILE)\b/.test(errno) || shortageText.test(errno)) return true;
+  // The errors of classic-level's `getSync` have no code.
+  if (!(error instanceof Error) || !(errno.startsWith('LEVEL_') || error.message.startsWith('IO error: ')))
+    return false;
+  return shortageText.test(error.message) || isOutOfDescriptors(error.cause);
 }
 
 export class Descriptors {
@@ -75,16 +78,19 @@ export class Descriptors {
    * `run` throws, or `DISK` after the last retry.
    */
   retrySync<T>(action: string, run: () => T): T {
-    for (let pauses = 0; ; pauses++) {
+    for (let waitedMs = 0; ;) {
       try {
         const value = run();
         this.refill();
         return value;
       } catch (error) {
         if (!isOutOfDescriptors(error)) throw error;
-        if (pauses === syncPausesMax) throw outOfDescriptors(action, error);
+        if (waitedMs >= syncWaitMsMax) throw outOfDescriptors(action, error);
         this.reportShortage(action, error);
-        if (!this.releaseSpare()) this.calls.pause(pauseMsMin * 2 ** pauses);
+        if (this.releaseSpare()) continue;
+        const pauseMs = Math.min(pauseMsMin + waitedMs, pauseMsMax);
+        this.calls.pause(pauseMs);
+        waitedMs += pauseMs;
       }
     }
   }
@@ -113,8 +119,9 @@ export class Descriptors {
         return;
       }
       this.reportShortage(action, error);
-      futileRetries = this.reserveSpares() ? futileRetries + 1 : 0;
-      this.releaseSpare();
+      futileRetries = this.reserveSpares() && this.hasPlenty() ? futileRetries + 1 : 0;
+      // The operation may keep the descriptor, and synchronous operations need a spare more urgently.
+      if (this.spares.length > this.sparesMax / 2) this.releaseSpare();
       setTimeout(() => begin(ended), pauseMs);
       pauseMs = Math.min(2 * pauseMs, pauseMsMax);
     };
@@ -165,6 +172,18 @@ export class Descriptors {
     if (!this.reserveSpares() || !this.isShort) return;
     this.isShort = false;
     this.options.report?.({ kind: 'descriptorsAgain' });
+  }
+
+  private hasPlenty(): boolean {
+    const opened: number[] = [];
+    try {
+      while (opened.length < plentyDescriptors) opened.push(this.calls.open());
+      return true;
+    } catch {
+      return false;
+    } finally {
+      for (const descriptor of opened) this.calls.close(descriptor);
+    }
   }
 
   /** Opens spare descriptors, and returns whether the reserve is full. */

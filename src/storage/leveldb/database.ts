@@ -36,14 +36,24 @@ export async function openDatabase(
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
   });
+  await recover(database, logs);
+  return database;
+}
+
+/** Closes the database, if it is open, and opens it again with the same options. */
+export async function reopenDatabase(database: Database): Promise<void> {
+  await database.close();
+  await recover(database, await readLogs(database.location));
+}
+
+async function recover(database: Database, logs: readonly Log[]): Promise<void> {
   await database.open();
   try {
-    if (logs.length > 0 && !(await hasRecovered(directory, logs))) await replay(database, logs);
+    if (logs.length > 0 && !(await hasRecovered(database.location, logs))) await replay(database, logs);
   } catch (error) {
     await database.close().catch(() => undefined);
     throw error;
   }
-  return database;
 }
 
 /** Reads the logs that hold batches: at most two, each about as large as LevelDB's write buffer. */

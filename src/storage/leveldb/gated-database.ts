@@ -4,18 +4,26 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
-import type { Batch } from './batch.js';
-import type { Database } from './database.js';
+import type { Descriptors } from '../disk/descriptors.js';
+import { borrowKey, type Batch } from './batch.js';
+import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
 import { SnapshotGate, SnapshotRule } from './snapshot-gate.js';
+import { openStandby, removeStandby } from './standby.js';
 
 export class GatedDatabase {
   private readonly database: Database;
   private readonly gate = new SnapshotGate();
   private readonly rule = new SnapshotRule();
+  /** Set while the database is being reopened. */
+  private standby: Database | undefined;
 
   constructor(database: Database) {
     this.database = database;
+  }
+
+  getSync(key: ByteString): Uint8Array | undefined {
+    return (this.standby ?? this.database).getSync(borrowKey(key));
   }
 
   range(range: StoreRange): Promise<StoreRecord[]> {
@@ -38,6 +46,25 @@ export class GatedDatabase {
     } finally {
       this.rule.writeFinished();
       release();
+    }
+  }
+
+  /**
+   * Reopens a database that rejects writes after a failed compaction. Meanwhile `getSync` reads a copy, and
+   * other reads wait. Its batches must be created again afterwards.
+   */
+  async reopen(descriptors: Descriptors): Promise<void> {
+    const { location } = this.database;
+    const release = await new Promise<() => void>((admitted) => this.gate.write(admitted));
+    try {
+      this.standby = await descriptors.retryAsync('copy the store', () => openStandby(location));
+      await descriptors.retryAsync('reopen the store', () => reopenDatabase(this.database));
+    } finally {
+      const { standby } = this;
+      this.standby = undefined;
+      release();
+      await standby?.close();
+      await descriptors.retryAsync('remove the copy of the store', () => removeStandby(location));
     }
   }
 

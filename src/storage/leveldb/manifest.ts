@@ -33,8 +33,12 @@ const tags = {
 /** The manifest that CURRENT names, or a description of what is corrupt. */
 export async function readManifest(directory: string): Promise<Manifest | string> {
   if (!existsSync(join(directory, 'CURRENT'))) return 'its file CURRENT is missing';
-  const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(join(directory, 'CURRENT'), 'latin1'))?.[1];
+  const readCurrent = (): Promise<string> => readFile(join(directory, 'CURRENT'), 'latin1');
+  const current = await readCurrent();
+  const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
   if (name === undefined || !existsSync(join(directory, name))) {
+    // LevelDB replaces the manifest when a database is reopened, which may happen during a scrub.
+    if ((await readCurrent()) !== current) return await readManifest(directory);
     return 'its file CURRENT does not name an existing MANIFEST';
   }
   const manifest = { firstLog: 0, lastSequence: 0, tables: new Map<number, number>() };

@@ -1,7 +1,7 @@
 // The `OrderedStore` implementation on LevelDB, and the layer where promises become callbacks. It enforces
 // three rules that LevelDB does not:
 // - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
-//   unreadable.
+//   unreadable. The exception is a lack of file descriptors, which fails a batch before its append.
 // - Only one batch is in progress, because concurrent batches have no defined order.
 // - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
 //   file.
@@ -25,13 +25,14 @@ import { directoryInUse } from '../data-dir/lock.js';
 import { findStoreCorruption, historyCheckBytesMax } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
-import { Batch, borrowKey } from './batch.js';
+import { Batch } from './batch.js';
 import { openDatabase, type Database } from './database.js';
 import { renewGateMarker, wasAlwaysGated } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryFrontier } from './history-frontier.js';
 import { beginOpening, endOpening } from './crash-marker.js';
 import { Reclaimer } from './reclaimer.js';
+import { removeStandby } from './standby.js';
 
 const databaseOptions = {
   compression: false,
@@ -80,6 +81,10 @@ interface Opened extends PerDatabase<Database> {
   readonly needsRebuild: boolean;
 }
 
+interface Batches extends PerDatabase<Batch> {
+  readonly removals: Batch;
+}
+
 /** The longest time spent building a batch before yielding to the event loop. */
 const sliceMs = 2;
 /**
@@ -94,6 +99,9 @@ const pauseMs = 6;
 const urgentAfterMs = 1_000;
 /** Operations between clock checks. */
 const clockCheckInterval = 64;
+
+/** How often one batch may reopen a database after a lack of file descriptors. */
+const reopeningsMax = 4;
 
 /** How often the size of an open store is measured, which requires listing its directory. */
 const measureIntervalMs = 5_000;
@@ -138,6 +146,8 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
     let history: Database | undefined;
     try {
       if (!needsRebuild) await renewGateMarker(directory);
+      // A crash may have left these.
+      for (const each of [directory, historyDirectory]) await removeStandby(each);
       history = await openDatabase(historyDirectory, {
         ...options,
         writeBufferSize: writeBufferBytes.history,
@@ -171,8 +181,10 @@ export class LevelStore implements OpenStore {
   private readonly gated: PerDatabase<GatedDatabase>;
   private readonly frontier: HistoryFrontier;
   private readonly descriptors: Descriptors;
-  private readonly batches: PerDatabase<Batch> & { readonly removals: Batch };
+  private batches: Batches;
   private writing = false;
+  private isClosed = false;
+  private reopening: Promise<void> = Promise.resolve();
   /** The first write error. It fails all later writes. */
   private writeError: KvorumError | undefined;
   private measuredBytes = 0;
@@ -185,7 +197,7 @@ export class LevelStore implements OpenStore {
     this.frontier = databases.frontier;
     const { main, history } = databases;
     this.gated = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
-    this.batches = { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
+    this.batches = createBatches(databases);
     this.descriptors = descriptors;
     this.reclaimer = new Reclaimer(main, history);
     this.measuring = setInterval(() => void this.measure(), measureIntervalMs).unref();
@@ -193,7 +205,7 @@ export class LevelStore implements OpenStore {
 
   getSync(key: ByteString): Uint8Array | undefined {
     try {
-      return this.databaseOf(key).getSync(borrowKey(key));
+      return this.databaseOf(key).getSync(key);
     } catch (error) {
       if (isOutOfDescriptors(error)) return this.retryGet(key);
       throw this.failed('read of', error);
@@ -235,11 +247,7 @@ export class LevelStore implements OpenStore {
       if (error !== undefined) this.writeError = this.failed('write to', error);
       done(this.writeError);
     };
-    settle(
-      this.retried('write to the store', () => this.write(operations, isAwaited)),
-      () => finish(undefined),
-      finish,
-    );
+    settle(this.writeOrReopen(operations, isAwaited), () => finish(undefined), finish);
   }
 
   reclaimSpace(freeBytes: number): void {
@@ -267,16 +275,20 @@ export class LevelStore implements OpenStore {
   /** Closes both databases and releases the directory lock. */
   close(done: Done): void {
     clearInterval(this.measuring);
+    this.isClosed = true;
     const { main, history } = this.databases;
     settle(
-      promised(() => history.close()).finally(() => main.close()),
+      this.reopening
+        .catch(() => undefined)
+        .then(() => history.close())
+        .finally(() => main.close()),
       () => done(undefined),
       (error) => done(this.failed('closing of', error)),
     );
   }
 
-  private databaseOf(key: ByteString): Database {
-    return isOfHistory(key) ? this.databases.history : this.databases.main;
+  private databaseOf(key: ByteString): GatedDatabase {
+    return isOfHistory(key) ? this.gated.history : this.gated.main;
   }
 
   private async readRange(range: StoreRange): Promise<StoreRecord[]> {
@@ -301,6 +313,32 @@ export class LevelStore implements OpenStore {
     let nextOther = 0;
     let nextVersion = 0;
     return keys.map((key) => (isOfHistory(key) ? versions[nextVersion++] : others[nextOther++]));
+  }
+
+  /**
+   * If a write still fails for lack of descriptors once they are available again, a compaction has failed
+   * during the shortage, and only reopening the database clears that error.
+   */
+  private async writeOrReopen(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
+    for (let reopenings = 0; ; reopenings++) {
+      try {
+        return await this.retried('write to the store', () => this.write(operations, isAwaited));
+      } catch (error) {
+        const isStuck = codeOf(error) === 'LEVEL_IO_ERROR' && isOutOfDescriptors(error);
+        if (!isStuck || this.isClosed || reopenings === reopeningsMax) throw error;
+        // LevelDB's message has the path of the file that it could not open.
+        const isHistory = (error as Error).message.includes(this.databases.history.location);
+        this.reopening = this.reopen(isHistory ? 'history' : 'main');
+        await this.reopening;
+      }
+    }
+  }
+
+  private async reopen(name: keyof PerDatabase<unknown>): Promise<void> {
+    await this.gated[name].reopen(this.descriptors);
+    this.batches = createBatches(this.databases);
+    if (name === 'main' && !this.needsRebuild)
+      await this.retried('write to the store', () => renewGateMarker(this.directory));
   }
 
   /** Builds the batch in time slices, because it may be large. */
@@ -348,7 +386,7 @@ export class LevelStore implements OpenStore {
   }
 
   private retryGet(key: ByteString): Uint8Array | undefined {
-    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(borrowKey(key));
+    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(key);
     try {
       return this.descriptors.retrySync('read from the store', read);
     } catch (error) {
@@ -369,13 +407,19 @@ export class LevelStore implements OpenStore {
   private failed(action: string, cause: unknown): KvorumError {
     if (KvorumError.is(cause)) return cause;
     const reason = cause instanceof Error ? cause.message : String(cause);
-    if (codeOf(cause) === 'LEVEL_CORRUPTION') return corruptStore(this.directory, reason, cause);
+    // The errors of `getSync` have no code.
+    if (codeOf(cause) === 'LEVEL_CORRUPTION' || reason.startsWith('Corruption: '))
+      return corruptStore(this.directory, reason, cause);
     const details = { path: this.directory, errno: reason };
     return new KvorumError('DISK', `${action} the store in ${this.directory} failed: ${reason}`, {
       details,
       cause,
     });
   }
+}
+
+function createBatches({ main, history }: PerDatabase<Database>): Batches {
+  return { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
 }
 
 function bytesIn(records: readonly StoreRecord[]): number {
@@ -425,15 +469,6 @@ function pause(): Promise<void> {
 
 function nextTick(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
-}
-
-/** Converts a synchronous throw, as from a closed database, into a rejection. */
-function promised<T>(begin: () => Promise<T>): Promise<T> {
-  try {
-    return begin();
-  } catch (error) {
-    return Promise.reject(error instanceof Error ? error : new Error(String(error)));
-  }
 }
 
 /**

@@ -6,12 +6,15 @@ import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/index.js';
+import { lazyImport } from '../../lazy-import.js';
 import type * as Kit from '../kit-admin.js';
 import { integer, key } from '../parameters.js';
 import { HttpError, invalid, problemOf } from '../problem.js';
 import { jsonReply, textOf, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { count, named } from '../schemas.js';
+
+const importKit = lazyImport(() => import('../kit-admin.js'));
 
 const bytesMax = 65_536;
 const prefix = key.describe('The key prefix that was passed to log(), task() or service().');
@@ -200,7 +203,7 @@ async function withKit(
   { backend, call, request }: Context,
   use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>,
 ): Promise<Reply> {
-  const kit = await import('../kit-admin.js');
+  const kit = await importKit();
   try {
     return jsonReply(await backend.withClient(call.principal, (client) => use(kit, client)));
   } catch (cause) {
