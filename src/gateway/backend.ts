@@ -12,6 +12,7 @@ import type { Requester } from '../server/access/authorizer.js';
 import type { Rights } from '../server/access/rights.js';
 import type { Principal as NodePrincipal } from '../server/api/caller.js';
 import type { Consistency } from '../wire/clients/consistency.js';
+import type { ReadFrame } from '../wire/clients/requests.js';
 import type { Member } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { WatchFrame, WatchRequest } from '../wire/clients/watches.js';
@@ -52,20 +53,7 @@ export interface ReadPoint {
   readonly onLeader?: boolean | undefined;
 }
 
-type QueryKind =
-  | 'get'
-  | 'range'
-  | 'count'
-  | 'readTransaction'
-  | 'history'
-  | 'changes'
-  | 'revisionAt'
-  | 'leases'
-  | 'leaseKeys'
-  | 'members'
-  | 'listAccess'
-  | 'explainAccess'
-  | 'whoami';
+type QueryKind = ReadFrame['kind'] | 'members';
 
 /** A read. Those that return a list return one page of at most `limit` items and about 1 MiB. */
 export type Query = {

@@ -14,7 +14,7 @@ import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
 import { callError } from '../call-errors.js';
 import type { ClientClock } from '../clock-types.js';
-import type { EngineListAccess, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
+import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
 import { readAt } from '../read-requests.js';
@@ -267,7 +267,11 @@ export class AccessClient implements Access {
   }
 
   /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
-  async #list(call: Call, sections: readonly EngineListAccess['section'][], user?: string): Promise<Listing> {
+  async #list(
+    call: Call,
+    sections: readonly EngineRead<'listAccess'>['section'][],
+    user?: string,
+  ): Promise<Listing> {
     for (;;) {
       const pages: AccessPage[] = [];
       for (const section of sections) {

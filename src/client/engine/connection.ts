@@ -7,7 +7,13 @@ import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
-import type { ErrorResponse, LeaderNotice, ServerFrame, ServerHello } from '../../wire/clients/responses.js';
+import {
+  isResponseFrame,
+  type ErrorResponse,
+  type LeaderNotice,
+  type ServerFrame,
+  type ServerHello,
+} from '../../wire/clients/responses.js';
 import { mismatchInCloseReason, ownVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
@@ -354,45 +360,17 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   private receiveFirst(frame: ServerFrame, nowMs: number): void {
-    switch (frame.kind) {
-      case 'hello':
-        this.handleHello(frame, nowMs);
-        return;
-      case 'error':
-        // A node that rejects the token, or one more connection of its user, says so before it closes the connection.
-        if (frame.code === 'DENIED') this.fail(new KvorumError('DENIED', frame.message));
-        else if (frame.code === 'OVERLOADED') this.fail(new KvorumError('OVERLOADED', frame.message));
-        else this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
-        return;
-      case 'leader':
-      case 'pong':
-      case 'written':
-      case 'got':
-      case 'page':
-      case 'counted':
-      case 'status':
-      case 'formatRaised':
-      case 'transacted':
-      case 'changed':
-      case 'dated':
-      case 'leases':
-      case 'leaseKeys':
-      case 'members':
-      case 'memberChanged':
-      case 'joined':
-      case 'accessPage':
-      case 'accessExplained':
-      case 'identity':
-      case 'loggedIn':
-      case 'streamData':
-      case 'streamEnd':
-        throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
-      default:
-        assertNever(frame);
-    }
+    if (frame.kind === 'hello') return this.handleHello(frame, nowMs);
+    if (frame.kind !== 'error')
+      throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
+    // A node that rejects the token, or one more connection of its user, says so before it closes the connection.
+    if (frame.code === 'DENIED') this.fail(new KvorumError('DENIED', frame.message));
+    else if (frame.code === 'OVERLOADED') this.fail(new KvorumError('OVERLOADED', frame.message));
+    else this.fail(new KvorumError('UNAVAILABLE', `${frame.code}: ${frame.message}`));
   }
 
   private receive(frame: ServerFrame, nowMs: number): void {
+    if (isResponseFrame(frame)) return this.handleResponse(frame, nowMs);
     switch (frame.kind) {
       case 'hello':
         if (frame.nodeId !== this.nodeId || frame.clusterId !== this.context.clusterId) {
@@ -413,27 +391,6 @@ export class Connection implements LinkOwner, RequestCarrier {
         this.clusterTime.onPong(frame);
         return;
       }
-      case 'error':
-      case 'written':
-      case 'got':
-      case 'page':
-      case 'counted':
-      case 'status':
-      case 'formatRaised':
-      case 'transacted':
-      case 'changed':
-      case 'dated':
-      case 'leases':
-      case 'leaseKeys':
-      case 'members':
-      case 'memberChanged':
-      case 'joined':
-      case 'accessPage':
-      case 'accessExplained':
-      case 'identity':
-      case 'loggedIn':
-        this.handleResponse(frame, nowMs);
-        return;
       case 'streamData':
       case 'streamEnd':
         this.streams.receive(frame);

@@ -8,8 +8,6 @@ import type {
   ClientOperation,
   Condition,
   Guard,
-  LeaseId,
-  Revision,
   SessionHeader,
   TransactionOperation,
 } from '../../kv/commands.js';
@@ -17,34 +15,8 @@ import { commandLevels, formatLevels, newestFeatureOf } from '../../kv/format-le
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
-import type {
-  ChangeMemberRequest,
-  ExplainAccessRequest,
-  JoinRequest,
-  ListAccessRequest,
-  LoginRequest,
-} from '../../wire/clients/requests.js';
-import type { Consistency } from '../../wire/clients/consistency.js';
-import type {
-  AccessExplanation,
-  AccessPage,
-  ChangesResponse,
-  CountResponse,
-  FormatRaisedResponse,
-  GetResponse,
-  IdentityResponse,
-  JoinResponse,
-  LoginResponse,
-  LeaseKeysResponse,
-  LeasesResponse,
-  MemberChangedResponse,
-  MembersResponse,
-  RangeResponse,
-  RevisionAtResponse,
-  StatusResponse,
-  TransactionResponse,
-  WriteResponse,
-} from '../../wire/clients/responses.js';
+import type { ClientFrame, ReadFrame } from '../../wire/clients/requests.js';
+import type { ResponseFrame } from '../../wire/clients/responses.js';
 
 /**
  * `leader`: the leader, unless it is busy or missing. `nearest`: the connected node with the lowest latency.
@@ -53,12 +25,24 @@ import type {
  */
 export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrQuicker';
 
-interface Read {
-  readonly consistency: Consistency;
-  readonly revision: Revision;
-  readonly minRevision: Revision;
+/** A request that has the fields of its frame, except those that each attempt sets. */
+type FromFrame<Kind extends ClientFrame['kind']> = Kind extends unknown
+  ? Omit<Extract<ClientFrame, { kind: Kind }>, 'requestId' | 'timeoutMs'>
+  : never;
+
+interface Read extends Pick<ReadFrame, 'consistency' | 'revision' | 'minRevision'> {
   readonly readFrom: ReadFrom;
 }
+
+type PlainReadKind = Exclude<ReadFrame['kind'], 'readTransaction'>;
+
+/** A read, as wire/clients/requests.ts declares it. One that returns a list returns one page. */
+export type EngineRead<Kind extends PlainReadKind = PlainReadKind> = FromFrame<Kind> & Read;
+
+export type EngineGet = EngineRead<'get'>;
+export type EngineRange = EngineRead<'range'>;
+export type EngineChangeMember = FromFrame<'changeMember'>;
+export type EngineJoin = FromFrame<'join'>;
 
 export interface EngineWrite {
   readonly kind: 'write';
@@ -86,64 +70,6 @@ export interface EngineReadTransaction extends Read {
   readonly operation: TransactionOperation;
 }
 
-export interface EngineGet extends Read {
-  readonly kind: 'get';
-  readonly key: ByteString;
-}
-
-/** One page of a range. */
-export interface EngineRange extends Read {
-  readonly kind: 'range';
-  readonly start: ByteString;
-  readonly end: ByteString | undefined;
-  readonly limit: number;
-  readonly reverse: boolean;
-  readonly keysOnly: boolean;
-}
-
-export interface EngineCount extends Read {
-  readonly kind: 'count';
-  readonly start: ByteString;
-  readonly end: ByteString | undefined;
-}
-
-/** One page of a key's history up to `revision`, newest change first. */
-export interface EngineKeyHistory extends Read {
-  readonly kind: 'history';
-  readonly key: ByteString;
-  readonly limit: number;
-}
-
-/** One page of the changes after a position and up to `revision`, in order. */
-export interface EngineChanges extends Read {
-  readonly kind: 'changes';
-  readonly start: ByteString;
-  readonly end: ByteString | undefined;
-  readonly afterRevision: Revision;
-  readonly afterSub: number;
-  readonly limit: number;
-}
-
-export interface EngineRevisionAt extends Read {
-  readonly kind: 'revisionAt';
-  readonly wallTimeMs: number;
-}
-
-/** One page of leases after an id. */
-export interface EngineLeases extends Read {
-  readonly kind: 'leases';
-  readonly after: LeaseId;
-  readonly limit: number;
-}
-
-/** One page of a lease's keys after a key. */
-export interface EngineLeaseKeys extends Read {
-  readonly kind: 'leaseKeys';
-  readonly leaseId: LeaseId;
-  readonly after: ByteString;
-  readonly limit: number;
-}
-
 /** The status of one node; without `endpoint`, of the leader or else any node. */
 export interface EngineStatus {
   readonly kind: 'status';
@@ -160,79 +86,24 @@ export interface EngineRaiseFormat {
   readonly endpoint: string;
 }
 
-/** The member list, as the leader sees it. */
-export interface EngineMembers {
-  readonly kind: 'members';
-}
-
-export interface EngineChangeMember extends Omit<ChangeMemberRequest, 'kind' | 'requestId' | 'timeoutMs'> {
-  readonly kind: 'changeMember';
-}
-
-export interface EngineJoin extends Omit<JoinRequest, 'kind' | 'requestId' | 'timeoutMs'> {
-  readonly kind: 'join';
-}
-
-/** One page of users, roles or tokens. */
-export interface EngineListAccess
-  extends Read, Pick<ListAccessRequest, 'kind' | 'section' | 'after' | 'user'> {}
-
-export interface EngineExplainAccess
-  extends Read, Pick<ExplainAccessRequest, 'kind' | 'user' | 'right' | 'start' | 'end'> {}
-
-export interface EngineWhoami extends Read {
-  readonly kind: 'whoami';
-}
-
-export type EngineLogin = Pick<LoginRequest, 'kind' | 'user' | 'password'>;
-
 export type EngineRequest =
   | EngineWrite
   | EngineTransaction
   | EngineReadTransaction
-  | EngineGet
-  | EngineRange
-  | EngineCount
+  | EngineRead
   | EngineStatus
   | EngineRaiseFormat
-  | EngineKeyHistory
-  | EngineChanges
-  | EngineRevisionAt
-  | EngineLeases
-  | EngineLeaseKeys
-  | EngineMembers
-  | EngineChangeMember
-  | EngineJoin
-  | EngineListAccess
-  | EngineExplainAccess
-  | EngineWhoami
-  | EngineLogin;
+  | FromFrame<'members' | 'changeMember' | 'join' | 'login'>;
 
 export type RequestKind = EngineRequest['kind'];
 
 /** The response type of each request kind. A conflict is a result, not an error: `written` with that code. */
-export interface EngineResponses extends Record<RequestKind, { readonly kind: string }> {
-  readonly write: WriteResponse;
-  readonly transaction: TransactionResponse;
-  readonly readTransaction: TransactionResponse;
-  readonly get: GetResponse;
-  readonly range: RangeResponse;
-  readonly count: CountResponse;
-  readonly status: StatusResponse;
-  readonly raiseFormat: FormatRaisedResponse;
-  readonly history: ChangesResponse;
-  readonly changes: ChangesResponse;
-  readonly revisionAt: RevisionAtResponse;
-  readonly leases: LeasesResponse;
-  readonly leaseKeys: LeaseKeysResponse;
-  readonly members: MembersResponse;
-  readonly changeMember: MemberChangedResponse;
-  readonly join: JoinResponse;
-  readonly listAccess: AccessPage;
-  readonly explainAccess: AccessExplanation;
-  readonly whoami: IdentityResponse;
-  readonly login: LoginResponse;
-}
+export type EngineResponses = {
+  readonly [Kind in RequestKind]: Extract<
+    ResponseFrame,
+    { kind: (typeof requestRules)[Kind]['responseKind'] }
+  >;
+};
 
 export type EngineResult = EngineResponses[RequestKind];
 
@@ -252,7 +123,7 @@ export interface RequestRule<Request extends EngineRequest> {
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly takesEffect: boolean;
   /** The frame kind of its response. */
-  readonly responseKind: EngineResponses[Request['kind']]['kind'];
+  readonly responseKind: ResponseFrame['kind'];
   /** An estimate of the frame's size without its fixed part. */
   bytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
@@ -302,9 +173,31 @@ const reading = {
   readsNewest: ({ consistency }: Read): boolean => consistency.kind === 'linearizable',
   readsRecent: ({ consistency, minRevision }: Read): boolean =>
     consistency.kind === 'linearizable' || minRevision > 0,
-  level: (): number => formatLevels.min,
   endpoint: (): undefined => undefined,
 } as const;
+
+/** The rule of a read that needs format level `level`. `bytes` is the size of its keys. */
+function read<Response extends ResponseFrame['kind'], Request = unknown>(
+  responseKind: Response,
+  level: number,
+  bytes: (request: Request) => number = () => 0,
+) {
+  return {
+    ...reading,
+    responseKind,
+    bytes,
+    level: () => level,
+    frame: (
+      { readFrom: _readFrom, ...request }: EngineRead,
+      requestId: number,
+      timeoutMs: number,
+    ): RequestFrame => ({
+      ...request,
+      requestId,
+      timeoutMs,
+    }),
+  };
+}
 
 /**
  * Membership requests are retried on the next leader, which gives the same response to a repeated request.
@@ -318,17 +211,6 @@ const ofMembers = {
   readsRecent: (): boolean => false,
   level: (): number => formatLevels.min,
   endpoint: (): undefined => undefined,
-} as const;
-
-const ofAccess = {
-  ...reading,
-  bytes: (): number => 0,
-  level: (): number => commandLevels.changeAccess,
-  frame: (
-    { readFrom: _readFrom, ...request }: EngineListAccess | EngineExplainAccess | EngineWhoami,
-    requestId: number,
-    timeoutMs: number,
-  ): RequestFrame => ({ ...request, requestId, timeoutMs }),
 } as const;
 
 const requestRules = {
@@ -350,9 +232,8 @@ const requestRules = {
     }),
   },
   get: {
-    ...reading,
-    responseKind: 'got',
-    bytes: ({ key }) => key.length,
+    ...read('got', formatLevels.min, keyBytes),
+    // Written out, because copying with a spread is slower.
     frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
       requestId,
@@ -363,82 +244,21 @@ const requestRules = {
       key,
     }),
   },
-  range: {
-    ...reading,
-    responseKind: 'page',
-    bytes: rangeBytes,
-    frame: (request, requestId, timeoutMs) => {
-      const { consistency, revision, minRevision, start, end, limit, reverse, keysOnly } = request;
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'range', ...read, start, end, limit, reverse, keysOnly };
-    },
-  },
-  count: {
-    ...reading,
-    responseKind: 'counted',
-    bytes: rangeBytes,
-    frame: ({ consistency, revision, minRevision, start, end }, requestId, timeoutMs) => ({
-      kind: 'count',
-      requestId,
-      timeoutMs,
-      consistency,
-      revision,
-      minRevision,
-      start,
-      end,
-    }),
-  },
-  history: {
-    ...reading,
-    responseKind: 'changed',
-    bytes: ({ key }) => key.length,
-    level: levelOfHistory,
-    frame: ({ consistency, revision, minRevision, key, limit }, requestId, timeoutMs) => {
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'history', ...read, key, limit };
-    },
-  },
-  changes: {
-    ...reading,
-    responseKind: 'changed',
-    bytes: rangeBytes,
-    level: levelOfHistory,
-    frame: (request, requestId, timeoutMs) => {
-      const { consistency, revision, minRevision, start, end, afterRevision, afterSub, limit } = request;
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'changes', ...read, start, end, afterRevision, afterSub, limit };
-    },
-  },
-  revisionAt: {
-    ...reading,
-    responseKind: 'dated',
-    bytes: () => 0,
-    level: levelOfHistory,
-    frame: ({ consistency, revision, minRevision, wallTimeMs }, requestId, timeoutMs) => {
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'revisionAt', ...read, wallTimeMs };
-    },
-  },
-  leases: {
-    ...reading,
-    responseKind: 'leases',
-    bytes: () => 0,
-    level: levelOfLeases,
-    frame: ({ consistency, revision, minRevision, after, limit }, requestId, timeoutMs) => {
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'leases', ...read, after, limit };
-    },
-  },
-  leaseKeys: {
-    ...reading,
-    responseKind: 'leaseKeys',
-    bytes: ({ after }) => after.length,
-    level: levelOfLeases,
-    frame: ({ consistency, revision, minRevision, leaseId, after, limit }, requestId, timeoutMs) => {
-      const read = { requestId, timeoutMs, consistency, revision, minRevision };
-      return { kind: 'leaseKeys', ...read, leaseId, after, limit };
-    },
-  },
+  range: read('page', formatLevels.min, rangeBytes),
+  count: read('counted', formatLevels.min, rangeBytes),
+  // History came with the format level of compaction.
+  history: read('changed', commandLevels.compact, keyBytes),
+  changes: read('changed', commandLevels.compact, rangeBytes),
+  revisionAt: read('dated', commandLevels.compact),
+  leases: read('leases', commandLevels.grantLease),
+  leaseKeys: read(
+    'leaseKeys',
+    commandLevels.grantLease,
+    ({ after }: EngineRead<'leaseKeys'>) => after.length,
+  ),
+  listAccess: read('accessPage', commandLevels.changeAccess),
+  explainAccess: read('accessExplained', commandLevels.changeAccess),
+  whoami: read('identity', commandLevels.changeAccess),
   status: {
     lane: 'status',
     takesEffect: false,
@@ -485,9 +305,6 @@ const requestRules = {
     responseKind: 'joined',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
-  listAccess: { ...ofAccess, responseKind: 'accessPage' },
-  explainAccess: { ...ofAccess, responseKind: 'accessExplained' },
-  whoami: { ...ofAccess, responseKind: 'identity' },
   // Retrying a login may create an extra token. That is harmless: nobody receives the token, and it expires.
   login: {
     ...ofMembers,
@@ -514,7 +331,7 @@ const operationRules = {
     condition: ({ condition }) => condition,
   },
   delete: {
-    bytes: ({ key }) => key.length,
+    bytes: keyBytes,
     condition: ({ condition }) => condition,
   },
   deleteRange: { bytes: rangeBytes, condition: () => undefined },
@@ -535,13 +352,8 @@ export function operationRule(operation: ClientOperation): OperationRule<ClientO
   return operationRules[operation.kind] as OperationRule<ClientOperation>;
 }
 
-/** History requests need the format level that introduced compaction. */
-function levelOfHistory(): number {
-  return commandLevels.compact;
-}
-
-function levelOfLeases(): number {
-  return commandLevels.grantLease;
+function keyBytes({ key }: { key: ByteString }): number {
+  return key.length;
 }
 
 function rangeBytes({ start, end }: { start: ByteString; end: ByteString | undefined }): number {

@@ -3,7 +3,7 @@
 import type { ChangesResponse } from '../../wire/clients/responses.js';
 import { subMax } from '../../wire/limits.js';
 import * as check from '../arguments.js';
-import type { EngineChanges } from '../engine/requests.js';
+import type { EngineRead } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { ChangesSinceOptions } from '../options.js';
 import { positionOf, rangesOf } from './arguments.js';
@@ -17,7 +17,7 @@ const limitDefault = 1_000;
 export function changesAfter(
   position: unknown,
   options: ChangesSinceOptions,
-): Pick<EngineChanges, 'start' | 'end' | 'afterRevision' | 'afterSub' | 'limit'> {
+): Pick<EngineRead<'changes'>, 'start' | 'end' | 'afterRevision' | 'afterSub' | 'limit'> {
   const { revision, sub = subMax } = positionOf(position, 'position');
   const [span = { start: '', end: undefined }] = rangesOf(options);
   const limit = check.changesLimitOf(options.limit, limitDefault);

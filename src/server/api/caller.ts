@@ -6,13 +6,9 @@ import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { uriOf } from '../../certificates/identity.js';
 import type { PrincipalName } from '../../kv/commands.js';
-import type { ErrorResponse, ServerFrame } from '../../wire/clients/responses.js';
+import type { ErrorResponse, ResponseFrame } from '../../wire/clients/responses.js';
 
-/** The single response to a request. Excludes connection-level frames and stream frames. */
-export type ResponseFrame = Exclude<
-  ServerFrame,
-  { readonly kind: 'hello' | 'leader' | 'pong' | 'streamData' | 'streamEnd' }
->;
+export type { ResponseFrame };
 
 /** The authenticated identity of a caller. */
 export interface Principal {

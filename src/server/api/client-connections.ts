@@ -29,7 +29,7 @@ import {
   type Principal,
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
-import type { OpenStreams, RequestFrame } from './dispatcher.js';
+import { isRequestFrame, type OpenStreams, type RequestFrame } from './dispatcher.js';
 import { forProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
@@ -269,6 +269,7 @@ export class Clients {
     if (!client.isHandshakeDone) {
       throw new KvorumError('PROTOCOL', 'the first frame on a client connection must be a hello');
     }
+    if (isRequestFrame(frame)) return this.request(client, frame);
     switch (frame.kind) {
       case 'ping':
         this.ping(client, frame);
@@ -287,27 +288,6 @@ export class Clients {
         return;
       case 'closeStream':
         this.options.streams.close(client, frame);
-        return;
-      case 'write':
-      case 'get':
-      case 'range':
-      case 'count':
-      case 'status':
-      case 'raiseFormat':
-      case 'readTransaction':
-      case 'history':
-      case 'changes':
-      case 'revisionAt':
-      case 'leases':
-      case 'leaseKeys':
-      case 'members':
-      case 'changeMember':
-      case 'join':
-      case 'listAccess':
-      case 'explainAccess':
-      case 'whoami':
-      case 'login':
-        this.request(client, frame);
         return;
       default:
         assertNever(frame);

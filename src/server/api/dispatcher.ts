@@ -26,12 +26,13 @@ const connectionKinds = [
   'streamCredit',
   'closeStream',
 ] as const;
+const connectionKindSet: ReadonlySet<string> = new Set(connectionKinds);
 
 /** A frame that gets exactly one response from a replica. */
 export type RequestFrame = Exclude<ClientFrame, { kind: (typeof connectionKinds)[number] }>;
 
 export function isRequestFrame(frame: ClientFrame): frame is RequestFrame {
-  return !(connectionKinds as readonly string[]).includes(frame.kind);
+  return !connectionKindSet.has(frame.kind);
 }
 
 /** Whether the request changes state. It then needs the leader, and may take effect even without a response. */

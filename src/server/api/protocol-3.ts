@@ -2,7 +2,6 @@
 // MiB or a field that they do not know. A response with such a value is replaced by an error, so only the
 // request that read it fails.
 
-import { assertNever } from '../../base/assert.js';
 import { kvLimits, type KeyRecord } from '../../kv/commands.js';
 import { isLarge } from '../../kv/format-level.js';
 import { errorResponse, type ResponseFrame } from './caller.js';
@@ -19,35 +18,11 @@ export function forProtocol3(frame: ResponseFrame): ResponseFrame {
 }
 
 function hasLargeValue(frame: ResponseFrame): boolean {
-  switch (frame.kind) {
-    case 'got':
-      return isLargeRecord(frame.record);
-    case 'written':
-      return isLargeRecord(frame.current);
-    case 'page':
-      return frame.records.some(isLargeRecord);
-    case 'changed':
-      return frame.changes.some(isLargeRecord);
-    case 'transacted':
-      return frame.results.some(({ records }) => records.some(isLargeRecord));
-    case 'accessExplained':
-    case 'accessPage':
-    case 'counted':
-    case 'dated':
-    case 'error':
-    case 'formatRaised':
-    case 'identity':
-    case 'joined':
-    case 'leaseKeys':
-    case 'leases':
-    case 'loggedIn':
-    case 'memberChanged':
-    case 'members':
-    case 'status':
-      return false;
-    default:
-      return assertNever(frame);
-  }
+  if ('record' in frame) return isLargeRecord(frame.record);
+  if ('current' in frame) return isLargeRecord(frame.current);
+  if ('records' in frame) return frame.records.some(isLargeRecord);
+  if ('changes' in frame) return frame.changes.some(isLargeRecord);
+  return 'results' in frame && frame.results.some(({ records }) => records.some(isLargeRecord));
 }
 
 export function isLargeRecord(record: Pick<KeyRecord, 'value'> | undefined): boolean {

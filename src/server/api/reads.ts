@@ -13,8 +13,7 @@ import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
 import type {
   GetRequest,
-  LeaseKeysRequest,
-  LeasesRequest,
+  ReadFrame,
   ReadTransactionRequest,
   RevisionAtRequest,
 } from '../../wire/clients/requests.js';
@@ -25,27 +24,13 @@ import {
   type Caller,
   type Principal,
 } from './caller.js';
-import type { AccessChecks, AccessQuery, AccessQueryResponse } from './access-checks.js';
+import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { heavyReadOf, type DeferredGet } from './deferred-get.js';
 import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
-import { runScan, type ScanResponse, type ScanRequest } from './scans.js';
+import { runScan, type ScanRequest } from './scans.js';
 import type { RoundTimes, SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
-
-export type ReadFrame =
-  | GetRequest
-  | ScanRequest
-  | ReadTransactionRequest
-  | RevisionAtRequest
-  | LeasesRequest
-  | LeaseKeysRequest
-  | AccessQuery;
-
-type ReadResponse =
-  | ScanResponse
-  | AccessQueryResponse
-  | Extract<ResponseFrame, { kind: 'got' | 'transacted' | 'dated' | 'leases' | 'leaseKeys' | 'error' }>;
 
 interface Read {
   readonly caller: Caller;
@@ -449,7 +434,7 @@ export class Reads {
   /** Queries of the lease and access tables may scan or sort a whole table, so they are scheduled as heavy reads. */
   private executeOnTable(
     read: Read,
-    buildResponse: (state: LeaseState, principal: Principal) => ReadResponse | undefined,
+    buildResponse: (state: LeaseState, principal: Principal) => ResponseFrame | undefined,
   ): void {
     const { caller, frame, deadlineMs } = read;
     this.heavyReads.add({
@@ -468,8 +453,8 @@ export class Reads {
   }
 
   /** If `buildResponse` returns `undefined`, the read is retried after more has been applied. */
-  private finishOrWait(read: Read, buildResponse: () => ReadResponse | undefined): void {
-    let response: ReadResponse | undefined;
+  private finishOrWait(read: Read, buildResponse: () => ResponseFrame | undefined): void {
+    let response: ResponseFrame | undefined;
     try {
       response = buildResponse();
     } catch (error) {
@@ -479,7 +464,7 @@ export class Reads {
     else this.finish(read, response);
   }
 
-  private revisionAtResponse(frame: RevisionAtRequest): ReadResponse {
+  private revisionAtResponse(frame: RevisionAtRequest): ResponseFrame {
     const { stateMachine } = this.options;
     const { requestId, wallTimeMs } = frame;
     const revision = stateMachine.revisionAt(wallTimeMs);
@@ -533,7 +518,7 @@ export class Reads {
         (error, response) => {
           this.finish(
             read,
-            error === undefined ? (response as ReadResponse) : errorResponseFor(frame, error),
+            error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error),
           );
         },
       );
@@ -597,7 +582,7 @@ export class Reads {
     });
   }
 
-  private finish(read: Read, response: ReadResponse): void {
+  private finish(read: Read, response: ResponseFrame): void {
     const { access } = this.options;
     // If a right was revoked while the read waited or ran, the newest access table decides: the read is
     // authorized again.
@@ -622,16 +607,16 @@ export class Reads {
   }
 }
 
-function isSmallGet(response: ReadResponse): boolean {
+function isSmallGet(response: ResponseFrame): boolean {
   return response.kind === 'got' && (response.record?.value.length ?? 0) <= smallValueBytes;
 }
 
-function failed(frame: ReadFrame, code: string, message: string): ReadResponse {
+function failed(frame: ReadFrame, code: string, message: string): ResponseFrame {
   return errorResponse(frame.requestId, code, message);
 }
 
 /** Turns a request's error into a response. Bugs and store failures are rethrown and stop the node. */
-function errorResponseFor(frame: ReadFrame, error: unknown): ReadResponse {
+function errorResponseFor(frame: ReadFrame, error: unknown): ResponseFrame {
   if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
   return failed(frame, error.code, error.message);
 }

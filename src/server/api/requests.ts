@@ -27,13 +27,14 @@ import { stepsOn } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { ErrorResponse, WriteResponse } from '../../wire/clients/responses.js';
-import type {
-  ChangeMemberRequest,
-  JoinRequest,
-  LoginRequest,
-  MembersRequest,
-  RaiseFormatRequest,
-  WriteRequest,
+import {
+  isReadFrame,
+  type ChangeMemberRequest,
+  type JoinRequest,
+  type LoginRequest,
+  type MembersRequest,
+  type RaiseFormatRequest,
+  type WriteRequest,
 } from '../../wire/clients/requests.js';
 import type { AccessChecks } from './access-checks.js';
 import { accessChangeError } from './access-errors.js';
@@ -101,6 +102,7 @@ export class Requests {
 
   /** `allowed` is the command of a write that access control has decoded and allowed. */
   receive(caller: Caller, frame: RequestFrame, allowed?: ClientCommand): void {
+    if (isReadFrame(frame)) return this.options.reads.submit(caller, frame);
     switch (frame.kind) {
       case 'write':
         this.receiveWrite(caller, frame, allowed);
@@ -118,20 +120,6 @@ export class Requests {
       case 'changeMember':
       case 'join':
         this.options.members(caller, frame);
-        return;
-      case 'get':
-      case 'range':
-      case 'count':
-      case 'readTransaction':
-      case 'history':
-      case 'changes':
-      case 'revisionAt':
-      case 'leases':
-      case 'leaseKeys':
-      case 'listAccess':
-      case 'explainAccess':
-      case 'whoami':
-        this.options.reads.submit(caller, frame);
         return;
       default:
         assertNever(frame);

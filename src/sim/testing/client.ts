@@ -2,13 +2,12 @@
 // The engine subclass only keeps virtual time running while a call is pending, and traces calls. It changes
 // no request or response.
 
-import { assertNever } from '../../base/assert.js';
 import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { KvorumClient } from '../../client/client.js';
 import { ClientEngine, type EngineOptions } from '../../client/engine/engine.js';
 import type { ClientEnv } from '../../client/engine/env.js';
-import type { EngineDone, EngineRequest } from '../../client/engine/requests.js';
+import type { EngineDone, EngineRequest, EngineResult } from '../../client/engine/requests.js';
 import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
 
 /** What the test cluster provides to its client engines. */
@@ -34,7 +33,7 @@ export class AwaitedEngine extends ClientEngine {
 
   protected override beginCall(request: EngineRequest, done: EngineDone): EngineDone {
     const { time, trace, isDisposed } = this.testContext;
-    const description = describeRequest(request);
+    const description = describe(requestTexts, request);
     time.begin();
     trace(this.name, description);
     return (result) => {
@@ -42,7 +41,7 @@ export class AwaitedEngine extends ClientEngine {
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
       trace(
         this.name,
-        `  ${description}: ${KvorumError.is(result) ? result.code : describeResponse(result)}`,
+        `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`,
       );
       done(isGone ? closedWith(result) : result);
     };
@@ -112,83 +111,44 @@ function closedWith(cause: KvorumError): KvorumError {
   return new KvorumError(code, message, { outcome: cause.outcome, cause });
 }
 
-function describeRequest(request: EngineRequest): string {
-  switch (request.kind) {
-    case 'write': {
-      const { operation } = request;
-      if (operation.kind === 'put' || operation.kind === 'delete') {
-        return `${operation.kind} ${shownKey(operation.key)}`;
-      }
-      return operation.kind;
-    }
-    case 'get':
-    case 'history':
-      return `${request.kind} ${shownKey(request.key)}`;
-    case 'range':
-    case 'count':
-    case 'changes':
-      return `${request.kind} from ${shownKey(request.start)}`;
-    case 'transaction':
-    case 'readTransaction':
-      return 'transaction';
-    case 'status':
-      return 'status';
-    case 'revisionAt':
-      return `revision at ${new Date(request.wallTimeMs).toISOString()}`;
-    case 'leases':
-      return `leases after ${request.after}`;
-    case 'leaseKeys':
-      return `keys of lease ${request.leaseId}`;
-    case 'raiseFormat':
-      return `upgrade the format level to ${request.level}`;
-    case 'members':
-    case 'listAccess':
-    case 'explainAccess':
-    case 'whoami':
-    case 'login':
-      return request.kind;
-    case 'changeMember':
-      return `${request.change} member ${request.nodeId}`;
-    case 'join':
-      return `node ${request.name} joins`;
-    default:
-      return assertNever(request);
-  }
-}
+/** The trace text of some kinds of a union. The others are shown by their kind. */
+type Texts<T extends { readonly kind: string }> = {
+  readonly [Kind in T['kind']]?: (given: Extract<T, { kind: Kind }>) => string;
+};
 
-function describeResponse(response: Exclude<Parameters<EngineDone>[0], KvorumError>): string {
-  switch (response.kind) {
-    case 'written':
-      return `${response.code} at revision ${response.revision}`;
-    case 'got': {
-      const found = response.record === undefined ? 'nothing' : `revision ${response.record.modRevision}`;
-      return `${found} at revision ${response.revision}`;
-    }
-    case 'page':
-    case 'counted':
-    case 'status':
-    case 'formatRaised':
-    case 'members':
-    case 'memberChanged':
-    case 'joined':
-    case 'accessPage':
-    case 'accessExplained':
-    case 'identity':
-    case 'loggedIn':
-      return response.kind;
-    case 'leases':
-      return `${response.leases.length} leases`;
-    case 'leaseKeys':
-      return `${response.keys.length} keys`;
-    case 'changed':
-      return `${response.changes.length} changes`;
-    case 'dated':
-      return `revision ${response.revision}`;
-    case 'transacted':
-      return `transaction done at revision ${response.revision}`;
-    default:
-      return assertNever(response);
-  }
+const requestTexts: Texts<EngineRequest> = {
+  write: ({ operation }) =>
+    operation.kind === 'put' || operation.kind === 'delete'
+      ? `${operation.kind} ${shownKey(operation.key)}`
+      : operation.kind,
+  get: ({ key }) => `get ${shownKey(key)}`,
+  history: ({ key }) => `history ${shownKey(key)}`,
+  range: ({ start }) => `range from ${shownKey(start)}`,
+  count: ({ start }) => `count from ${shownKey(start)}`,
+  changes: ({ start }) => `changes from ${shownKey(start)}`,
+  readTransaction: () => 'transaction',
+  revisionAt: ({ wallTimeMs }) => `revision at ${new Date(wallTimeMs).toISOString()}`,
+  leases: ({ after }) => `leases after ${after}`,
+  leaseKeys: ({ leaseId }) => `keys of lease ${leaseId}`,
+  raiseFormat: ({ level }) => `upgrade the format level to ${level}`,
+  changeMember: ({ change, nodeId }) => `${change} member ${nodeId}`,
+  join: ({ name }) => `node ${name} joins`,
+};
+
+const responseTexts: Texts<EngineResult> = {
+  written: ({ code, revision }) => `${code} at revision ${revision}`,
+  got: ({ record, revision }) =>
+    `${record === undefined ? 'nothing' : `revision ${record.modRevision}`} at revision ${revision}`,
+  leases: ({ leases }) => `${leases.length} leases`,
+  leaseKeys: ({ keys }) => `${keys.length} keys`,
+  changed: ({ changes }) => `${changes.length} changes`,
+  dated: ({ revision }) => `revision ${revision}`,
+  transacted: ({ revision }) => `transaction done at revision ${revision}`,
+};
+
+function describe<T extends { readonly kind: string }>(texts: Texts<T>, given: T): string {
+  const text = texts[given.kind as T['kind']] as ((given: T) => string) | undefined;
+  return text?.(given) ?? given.kind;
 }
 
 function shownKey(key: string): string {

@@ -94,46 +94,29 @@ function conditionOf(revision: number | undefined): {
 export function resultOf(call: OperationCall, response: EngineResult | KvorumError): OperationResult {
   if (KvorumError.is(response)) return { kind: 'failed', code: response.code, outcome: response.outcome };
   if (call.kind === 'transaction') return resultOfSteps(call.steps, response);
-  switch (response.kind) {
-    case 'written':
-      return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
-    case 'got': {
-      const records = response.record === undefined ? [] : [recordSeen(response.record)];
-      return { kind: 'read', revision: response.revision, records };
-    }
-    case 'page':
-      return { kind: 'read', revision: response.revision, records: response.records.map(recordSeen) };
-    case 'transacted': {
-      const found = response.results.map(({ records: [record] }) =>
-        record === undefined ? null : recordSeen(record),
-      );
-      const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
-      const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
-      // The step results are missing if history was compacted in the meantime.
-      return found.length === 0 ? written : { ...written, found };
-    }
-    case 'counted':
-    case 'status':
-    case 'formatRaised':
-    case 'changed':
-    case 'dated':
-    case 'leases':
-    case 'leaseKeys':
-    case 'members':
-    case 'memberChanged':
-    case 'joined':
-    case 'accessPage':
-    case 'accessExplained':
-    case 'identity':
-    case 'loggedIn':
-      return {
-        kind: 'failed',
-        code: `unexpected response ${response.kind} to ${call.kind}`,
-        outcome: 'unknown',
-      };
-    default:
-      return assertNever(response);
+  if (response.kind === 'written') {
+    return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
   }
+  if (response.kind === 'got') {
+    const records = response.record === undefined ? [] : [recordSeen(response.record)];
+    return { kind: 'read', revision: response.revision, records };
+  }
+  if (response.kind === 'page')
+    return { kind: 'read', revision: response.revision, records: response.records.map(recordSeen) };
+  if (response.kind !== 'transacted') {
+    return {
+      kind: 'failed',
+      code: `unexpected response ${response.kind} to ${call.kind}`,
+      outcome: 'unknown',
+    };
+  }
+  const found = response.results.map(({ records: [record] }) =>
+    record === undefined ? null : recordSeen(record),
+  );
+  const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
+  const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
+  // The step results are missing if history was compacted in the meantime.
+  return found.length === 0 ? written : { ...written, found };
 }
 
 function recordSeen(record: KeyRecord): RecordSeen {

@@ -17,8 +17,9 @@ import {
   rangeBound,
   uint,
   enumOf,
+  type ValuesOf,
 } from '../fields.js';
-import { withFastPath, extended, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { withFastPath, extended, frame, hello, type FrameOf } from '../frame.js';
 import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { accessName } from './access.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
@@ -32,6 +33,7 @@ const timed = {
   timeoutMs: uint(timeoutMsMax, 1),
 };
 
+/** The fields that make a frame a `ReadFrame`. */
 const read = {
   ...timed,
   consistency,
@@ -121,7 +123,6 @@ export type StatusRequest = FrameOf<typeof status>;
  * response.
  */
 const cancel = frame(7, 'cancel', { requestId });
-export type CancelRequest = FrameOf<typeof cancel>;
 
 /** The node replies with `pong` at once. Detects half-open connections. */
 const ping = extended(frame(8, 'ping', { requestId }), {
@@ -135,7 +136,6 @@ export type PingRequest = FrameOf<typeof ping>;
  * it, instead of rejecting them with `NOT_LEADER`. There is no response.
  */
 const relay = frame(30, 'relay', { requestId });
-export type RelayRequest = FrameOf<typeof relay>;
 
 // ---- streams
 //
@@ -274,34 +274,6 @@ const login = frame(25, 'login', {
 });
 export type LoginRequest = FrameOf<typeof login>;
 
-export type ClientFrame =
-  | ClientHello
-  | WriteRequest
-  | GetRequest
-  | RangeRequest
-  | CountRequest
-  | StatusRequest
-  | CancelRequest
-  | PingRequest
-  | RelayRequest
-  | OpenStream
-  | StreamCredit
-  | CloseStream
-  | RaiseFormatRequest
-  | ReadTransactionRequest
-  | KeyHistoryRequest
-  | ChangesRequest
-  | RevisionAtRequest
-  | LeasesRequest
-  | LeaseKeysRequest
-  | MembersRequest
-  | ChangeMemberRequest
-  | ListAccessRequest
-  | ExplainAccessRequest
-  | WhoamiRequest
-  | LoginRequest
-  | JoinRequest;
-
 export const clientFrames = {
   hello: clientHello,
   write,
@@ -329,4 +301,13 @@ export const clientFrames = {
   explainAccess,
   whoami,
   login,
-} as const satisfies FrameTable<ClientFrame>;
+} as const;
+
+export type ClientFrame = FrameOf<(typeof clientFrames)[keyof typeof clientFrames]>;
+
+/** A frame that is declared with the fields of `read`. Any node whose state is recent enough serves it. */
+export type ReadFrame = Extract<ClientFrame, ValuesOf<typeof read>>;
+
+export function isReadFrame(given: ClientFrame): given is ReadFrame {
+  return 'consistency' in given;
+}

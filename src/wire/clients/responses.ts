@@ -24,15 +24,7 @@ import {
   type ValuesOf,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import {
-  withFastPath,
-  frame,
-  extended,
-  extendedTwice,
-  hello,
-  type FrameOf,
-  type FrameTable,
-} from '../frame.js';
+import { withFastPath, frame, extended, extendedTwice, hello, type FrameOf } from '../frame.js';
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import {
@@ -253,7 +245,6 @@ export type StreamEnd = FrameOf<typeof streamEnd>;
 
 /** The format upgrade has been applied on the responding node. */
 const formatRaised = frame(12, 'formatRaised', { requestId, formatLevel: count });
-export type FormatRaisedResponse = FrameOf<typeof formatRaised>;
 
 const stepResult = {
   /** The number of keys deleted. */
@@ -312,7 +303,6 @@ export type ChangesResponse = FrameOf<typeof changed>;
 
 /** The revision that was current at the requested time. */
 const dated = frame(15, 'dated', { requestId, revision: count });
-export type RevisionAtResponse = FrameOf<typeof dated>;
 
 const leaseFields = {
   leaseId: positive,
@@ -357,11 +347,9 @@ const members = frame(18, 'members', {
   requestId,
   members: listOf(row('member', memberSummaryFields), fieldLimits.membersMax),
 });
-export type MembersResponse = FrameOf<typeof members>;
 
 /** The membership change is committed, and applied on the responding node. */
 const memberChanged = frame(19, 'memberChanged', { requestId });
-export type MemberChangedResponse = FrameOf<typeof memberChanged>;
 
 /** The joining node has been added as a member. */
 const joined = frame(20, 'joined', {
@@ -413,33 +401,6 @@ const identity = frame(23, 'identity', {
 export type IdentityResponse = FrameOf<typeof identity>;
 
 const loggedIn = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
-export type LoginResponse = FrameOf<typeof loggedIn>;
-
-export type ServerFrame =
-  | ServerHello
-  | LeaderNotice
-  | ErrorResponse
-  | WriteResponse
-  | GetResponse
-  | RangeResponse
-  | CountResponse
-  | StatusResponse
-  | PongResponse
-  | StreamData
-  | StreamEnd
-  | FormatRaisedResponse
-  | TransactionResponse
-  | ChangesResponse
-  | RevisionAtResponse
-  | LeasesResponse
-  | LeaseKeysResponse
-  | MembersResponse
-  | MemberChangedResponse
-  | AccessPage
-  | AccessExplanation
-  | IdentityResponse
-  | LoginResponse
-  | JoinResponse;
 
 export const serverFrames = {
   hello: serverHello,
@@ -466,4 +427,17 @@ export const serverFrames = {
   accessExplained,
   identity,
   loggedIn,
-} as const satisfies FrameTable<ServerFrame>;
+} as const;
+
+export type ServerFrame = FrameOf<(typeof serverFrames)[keyof typeof serverFrames]>;
+
+/** The frames that belong to a connection or a stream. */
+const connectionKinds = ['hello', 'leader', 'pong', 'streamData', 'streamEnd'] as const;
+const connectionKindSet: ReadonlySet<string> = new Set(connectionKinds);
+
+/** The single response to a request. */
+export type ResponseFrame = Exclude<ServerFrame, { kind: (typeof connectionKinds)[number] }>;
+
+export function isResponseFrame(given: ServerFrame): given is ResponseFrame {
+  return !connectionKindSet.has(given.kind);
+}
