@@ -79,6 +79,29 @@ export type ApplyStep =
   | { readonly kind: 'more' }
   | { readonly kind: 'needs'; readonly range: StoreRange };
 
+/** The scalar state after one entry. Each entry replaces the whole record, so its fields always agree. */
+interface AppliedState extends Omit<
+  AppliedRecord,
+  'tablesHigh' | 'tablesLow' | 'supersededBytes' | 'keepsCompactedChanges' | 'hasLargeValues'
+> {
+  readonly prunedRevision: Revision;
+}
+
+const initialState: AppliedState = {
+  appliedIndex: 0,
+  term: 0,
+  revision: 0,
+  compactedRevision: 0,
+  prunedRevision: 0,
+  clusterTimeMs: 0,
+  wallTimeMs: 0,
+  formatLevel: formatLevels.min,
+  stateHigh: 0,
+  stateLow: 0,
+  contentHigh: 0,
+  contentLow: 0,
+};
+
 /**
  * One replica's state. All calls are synchronous; reads that take a callback see the state as of the call.
  */
@@ -96,24 +119,12 @@ export class StateMachine {
   private readonly unpaced: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
   private context: ApplyContext | undefined;
   private loaded = false;
-  // What readers see: the state after the last entry that was applied in full.
-  private visibleIndex = 0;
-  private visibleTerm = 0;
-  private visibleRevision: Revision = 0;
-  private visibleCompactedRevision: Revision = 0;
-  private visiblePrunedRevision: Revision = 0;
-  private visibleClusterTimeMs = 0;
-  private visibleWallTimeMs = 0;
-  private visibleFormatLevel: number = formatLevels.min;
-  private stateHigh = 0;
-  private stateLow = 0;
-  private contentHigh = 0;
-  private contentLow = 0;
-  /** The last index of the latest flush, in progress or durable. At most `visibleIndex`. */
-  private frozenIndex = 0;
-  private durableIndex = 0;
-  private frozenPrunedRevision: Revision = 0;
-  private durablePrunedRevision: Revision = 0;
+  /** What readers see: the state after the last entry that was applied in full. */
+  private applied = initialState;
+  /** The state of the latest flush, in progress or durable. Never ahead of `applied`. */
+  private frozen = initialState;
+  /** The state in the store. Never ahead of `frozen`. */
+  private durable = initialState;
   /** The garbage collector for compacted history. */
   readonly removal: GarbageCollector;
 
@@ -124,39 +135,39 @@ export class StateMachine {
     this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
     this.change = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
-    this.removal = new GarbageCollector(store, () => this.durablePrunedRevision);
+    this.removal = new GarbageCollector(store, () => this.durable.prunedRevision);
     const { memtables, change, tables } = this;
     this.executor = new Executor({ memtables, change, tables, software });
     this.scanSource = {
       store,
       memtables,
-      newestRevision: () => this.visibleRevision,
-      compactedRevision: () => this.visibleCompactedRevision,
-      prunedRevision: () => this.visiblePrunedRevision,
+      newestRevision: () => this.applied.revision,
+      compactedRevision: () => this.applied.compactedRevision,
+      prunedRevision: () => this.applied.prunedRevision,
     };
   }
 
   get appliedIndex(): number {
-    return this.visibleIndex;
+    return this.applied.appliedIndex;
   }
 
   get appliedTerm(): number {
-    return this.visibleTerm;
+    return this.applied.term;
   }
 
   /** The revision of the last change; 0 before the first. */
   get revision(): Revision {
-    return this.visibleRevision;
+    return this.applied.revision;
   }
 
   /** The oldest readable revision; 0 if nothing is compacted. */
   get compactedRevision(): Revision {
-    return this.visibleCompactedRevision;
+    return this.applied.compactedRevision;
   }
 
   /** A watch can start after this revision: `compactedRevision`, or the one before if its changes are kept. */
   get prunedRevision(): Revision {
-    return this.visiblePrunedRevision;
+    return this.applied.prunedRevision;
   }
 
   /**
@@ -164,8 +175,8 @@ export class StateMachine {
    * yet, and `undefined` if the revision is unknown or compacted.
    */
   revisionAt(wallTimeMs: number): Revision | undefined {
-    const revision = this.tables.moments.revisionAt(wallTimeMs, this.visibleRevision);
-    return revision === undefined || revision < this.visibleCompactedRevision ? undefined : revision;
+    const revision = this.tables.moments.revisionAt(wallTimeMs, this.applied.revision);
+    return revision === undefined || revision < this.applied.compactedRevision ? undefined : revision;
   }
 
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
@@ -185,18 +196,18 @@ export class StateMachine {
 
   /** Largest cluster time of all entries applied. */
   get clusterTimeMs(): number {
-    return this.visibleClusterTimeMs;
+    return this.applied.clusterTimeMs;
   }
 
   get wallTimeMs(): number {
-    return this.visibleWallTimeMs;
+    return this.applied.wallTimeMs;
   }
 
   /**
    * The state's format level; the lowest level before bootstrap. Commands of a higher level have no effect.
    */
   get formatLevel(): number {
-    return this.visibleFormatLevel;
+    return this.applied.formatLevel;
   }
 
   /** The last applied membership, or `undefined` if it has not changed since bootstrap. */
@@ -211,12 +222,12 @@ export class StateMachine {
 
   /** The hash of all entries and effects through `appliedIndex`, as 16 hexadecimal digits. */
   get stateHash(): string {
-    return hashHex(this.stateHigh, this.stateLow);
+    return hashHex(this.applied.stateHigh, this.applied.stateLow);
   }
 
   /** Hash of all current records, 16 hexadecimal digits. */
   get contentHash(): string {
-    return hashHex(this.contentHigh, this.contentLow);
+    return hashHex(this.applied.contentHigh, this.applied.contentLow);
   }
 
   /** The number of items in a table, such as open sessions. */
@@ -264,7 +275,7 @@ export class StateMachine {
 
   /** Index of the last entry whose effects are durable in the store. */
   get durableAppliedIndex(): number {
-    return this.durableIndex;
+    return this.durable.appliedIndex;
   }
 
   /** The state hash after `index`, if it is among the 1,024 newest since the start. */
@@ -352,7 +363,7 @@ export class StateMachine {
 
   /** The current record of a key. */
   get(key: ByteString): KeyRecord | undefined {
-    return readAt(this.memtables, key, this.visibleRevision);
+    return readAt(this.memtables, key, this.applied.revision);
   }
 
   /**
@@ -360,7 +371,7 @@ export class StateMachine {
    */
   getAt(key: ByteString, revision: Revision): KeyRecord | undefined {
     this.expectReadable(revision);
-    return readAt(this.memtables, key, revision === 0 ? this.visibleRevision : revision);
+    return readAt(this.memtables, key, revision === 0 ? this.applied.revision : revision);
   }
 
   /**
@@ -369,7 +380,7 @@ export class StateMachine {
    */
   getWithin(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
     this.expectReadable(revision);
-    return readWithin(this.memtables, key, revision === 0 ? this.visibleRevision : revision, bytesMax);
+    return readWithin(this.memtables, key, revision === 0 ? this.applied.revision : revision, bytesMax);
   }
 
   /**
@@ -377,8 +388,8 @@ export class StateMachine {
    * errors.
    */
   getCached(key: ByteString, revision: Revision): KeyRecord | undefined {
-    const at = revision === 0 ? this.visibleRevision : revision;
-    const isReadable = at >= this.compactedRevision && at <= this.visibleRevision;
+    const at = revision === 0 ? this.applied.revision : revision;
+    const isReadable = at >= this.compactedRevision && at <= this.applied.revision;
     const record = isReadable ? this.memtables.cached(key) : undefined;
     return record !== undefined && record.modRevision <= at ? record : undefined;
   }
@@ -428,8 +439,8 @@ export class StateMachine {
    * memory; use `readRevisions` then.
    */
   recentRevisions(after: Revision): Revisions | undefined {
-    if (after < this.durablePrunedRevision) return undefined;
-    return revisionsInMemory(this.memtables, after, this.visibleRevision);
+    if (after < this.durable.prunedRevision) return undefined;
+    return revisionsInMemory(this.memtables, after, this.applied.revision);
   }
 
   /**
@@ -456,7 +467,7 @@ export class StateMachine {
    */
   freeze(): Iterable<StoreOperation> | undefined {
     assert(this.context === undefined, 'cannot flush while an entry is partly applied');
-    if (this.visibleIndex === this.frozenIndex) return undefined;
+    if (this.applied.appliedIndex === this.frozen.appliedIndex) return undefined;
     const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
     for (const table of this.tables.all) table.takeOperations(operations);
@@ -465,39 +476,27 @@ export class StateMachine {
       type: 'put',
       key: appliedKey,
       value: encodeApplied({
-        appliedIndex: this.visibleIndex,
-        term: this.visibleTerm,
-        stateHigh: this.stateHigh,
-        stateLow: this.stateLow,
-        contentHigh: this.contentHigh,
-        contentLow: this.contentLow,
-        revision: this.visibleRevision,
-        clusterTimeMs: this.visibleClusterTimeMs,
-        wallTimeMs: this.visibleWallTimeMs,
-        formatLevel: this.visibleFormatLevel,
+        ...this.applied,
         tablesHigh: tables.high,
         tablesLow: tables.low,
-        compactedRevision: this.visibleCompactedRevision,
         supersededBytes: this.change.supersededBytes,
-        keepsCompactedChanges: this.visiblePrunedRevision < this.visibleCompactedRevision,
+        keepsCompactedChanges: this.applied.prunedRevision < this.applied.compactedRevision,
         hasLargeValues: this.change.hasLargeValues,
       }),
     });
-    this.frozenIndex = this.visibleIndex;
-    this.frozenPrunedRevision = this.visiblePrunedRevision;
+    this.frozen = this.applied;
     return { [Symbol.iterator]: () => memtable.operations(operations) };
   }
 
   /** Records that the batch of the last `freeze` is durable. */
   flushCompleted(): void {
     this.memtables.markFlushed();
-    this.durableIndex = this.frozenIndex;
-    this.durablePrunedRevision = this.frozenPrunedRevision;
+    this.durable = this.frozen;
   }
 
   private expectReadable(revision: Revision): void {
     if (revision === 0) return;
-    const rejection = revisionError(revision, this.visibleRevision, this.visibleCompactedRevision);
+    const rejection = revisionError(revision, this.applied.revision, this.applied.compactedRevision);
     if (rejection !== undefined) throw rejection;
   }
 
@@ -508,21 +507,8 @@ export class StateMachine {
       if (hasState) throw corrupt(appliedKey, 'is missing although the store is not empty');
     } else {
       checkKnownLevel(applied.formatLevel, this.software, 'the store has');
-      this.visibleIndex = applied.appliedIndex;
-      this.visibleTerm = applied.term;
-      this.visibleRevision = applied.revision;
-      this.visibleClusterTimeMs = applied.clusterTimeMs;
-      this.visibleWallTimeMs = applied.wallTimeMs;
-      this.stateHigh = applied.stateHigh;
-      this.stateLow = applied.stateLow;
-      this.contentHigh = applied.contentHigh;
-      this.contentLow = applied.contentLow;
-      this.visibleFormatLevel = applied.formatLevel;
-      this.visibleCompactedRevision = applied.compactedRevision;
-      this.visiblePrunedRevision = prunedRevisionOf(applied);
-      this.frozenPrunedRevision = this.visiblePrunedRevision;
-      this.durablePrunedRevision = this.visiblePrunedRevision;
-      this.change.prunedRevision = this.visiblePrunedRevision;
+      this.applied = { ...applied, prunedRevision: prunedRevisionOf(applied) };
+      this.change.prunedRevision = this.applied.prunedRevision;
       this.change.hasLargeValues = applied.hasLargeValues === true;
       this.change.revision = applied.revision;
       this.change.compactedRevision = applied.compactedRevision;
@@ -530,10 +516,10 @@ export class StateMachine {
       this.removal.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.change.content.set(applied.contentHigh, applied.contentLow);
     }
-    if (this.visibleRevision === 0) this.dataSize.startEmpty();
-    this.frozenIndex = this.visibleIndex;
-    this.durableIndex = this.visibleIndex;
-    this.hashes.push(this.visibleIndex, this.stateHigh, this.stateLow);
+    if (this.applied.revision === 0) this.dataSize.startEmpty();
+    this.frozen = this.applied;
+    this.durable = this.applied;
+    this.hashes.push(this.applied.appliedIndex, this.applied.stateHigh, this.applied.stateLow);
     return applied;
   }
 
@@ -562,35 +548,32 @@ export class StateMachine {
 
   private beginEntry(entry: EntryToApply): ApplyContext {
     assert(
-      entry.index === this.visibleIndex + 1,
-      () => `entry ${entry.index} is applied after ${this.visibleIndex}, not after ${entry.index - 1}`,
+      entry.index === this.applied.appliedIndex + 1,
+      () =>
+        `entry ${entry.index} is applied after ${this.applied.appliedIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
       checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');
     }
-    return createApplyContext(entry, {
-      clusterTimeMs: this.visibleClusterTimeMs,
-      wallTimeMs: this.visibleWallTimeMs,
-      formatLevel: this.visibleFormatLevel,
-      stateHigh: this.stateHigh,
-      stateLow: this.stateLow,
-    });
+    return createApplyContext(entry, this.applied);
   }
 
   private endEntry(context: ApplyContext): void {
     const [high, low] = context.effects.words();
-    this.stateHigh = high;
-    this.stateLow = low;
-    this.contentHigh = this.change.content.high;
-    this.contentLow = this.change.content.low;
-    this.visibleIndex = context.index;
-    this.visibleTerm = context.term;
-    this.visibleRevision = this.change.revision;
-    this.visibleCompactedRevision = this.change.compactedRevision;
-    this.visiblePrunedRevision = this.change.prunedRevision;
-    this.visibleClusterTimeMs = context.clusterTimeMs;
-    this.visibleWallTimeMs = context.wallTimeMs;
-    this.visibleFormatLevel = context.formatLevel;
+    this.applied = {
+      appliedIndex: context.index,
+      term: context.term,
+      revision: this.change.revision,
+      compactedRevision: this.change.compactedRevision,
+      prunedRevision: this.change.prunedRevision,
+      clusterTimeMs: context.clusterTimeMs,
+      wallTimeMs: context.wallTimeMs,
+      formatLevel: context.formatLevel,
+      stateHigh: high,
+      stateLow: low,
+      contentHigh: this.change.content.high,
+      contentLow: this.change.content.low,
+    };
     this.dataSize.growthBytes = this.change.growthBytes;
     this.tables.publishSizes();
     this.hashes.push(context.index, high, low);

@@ -43,9 +43,9 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'new GarbageCollector(store, () => this.durablePrunedRevision);',
+        find: 'new GarbageCollector(store, () => this.durable.prunedRevision);',
         replace:
-          'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durablePrunedRevision));',
+          'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durable.prunedRevision));',
       },
     ],
   },

@@ -70,8 +70,8 @@ export const diskMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/state-machine.ts',
-        find: '      entry.index === this.visibleIndex + 1,\n',
-        replace: '      entry.index <= this.visibleIndex + 1,\n',
+        find: '      entry.index === this.applied.appliedIndex + 1,\n',
+        replace: '      entry.index <= this.applied.appliedIndex + 1,\n',
       },
     ],
   },
@@ -203,8 +203,8 @@ export const diskMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/state-machine.ts',
-        find: '    this.memtables.markFlushed();\n    this.durableIndex',
-        replace: '    this.durableIndex',
+        find: '    this.memtables.markFlushed();\n    this.durable =',
+        replace: '    this.durable =',
       },
     ],
   },

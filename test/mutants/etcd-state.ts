@@ -46,9 +46,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'this.visiblePrunedRevision = prunedRevisionOf(applied);',
-        replace:
-          'this.visiblePrunedRevision = Math.max(prunedRevisionOf(applied), applied.compactedRevision);',
+        find: 'prunedRevision: prunedRevisionOf(applied)',
+        replace: 'prunedRevision: Math.max(prunedRevisionOf(applied), applied.compactedRevision)',
       },
     ],
   },
@@ -61,8 +60,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'this.frozenPrunedRevision = this.visiblePrunedRevision; return',
-        replace: 'this.frozenPrunedRevision = this.visibleCompactedRevision; return',
+        find: 'this.frozen = this.applied; return',
+        replace: 'this.frozen = { ...this.applied, prunedRevision: this.applied.compactedRevision }; return',
       },
     ],
   },
