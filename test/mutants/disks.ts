@@ -197,9 +197,9 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    this.writing = true;\n    this.context.store',
+        find: '    this.beginWrite();\n    this.context.store',
         replace:
-          '    this.writing = true;\n    this.context.stateMachine.memtables.markFlushed();\n    this.context.store',
+          '    this.beginWrite();\n    this.context.stateMachine.memtables.markFlushed();\n    this.context.store',
       },
       {
         file: 'kv/state-machine.ts',

@@ -103,7 +103,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a batch is written while a view is captured',
     ofPins('shows the tables and the applied record of one batch'),
     writer,
-    '    this.writing = true;\n    this.pins.captureNext',
+    '    this.beginWrite();\n    this.pins.captureNext',
     '    this.pins.captureNext',
   ),
   mutant(

@@ -31,6 +31,7 @@ import type { LaterMutant, Mutant } from './mutant.js';
 import { principalMutants } from './principals.js';
 import { readLevelMutants } from './read-levels.js';
 import { recoveryMutants } from './recovery.js';
+import { replicaOrderMutants } from './replica-order.js';
 import { replicationMutants } from './replication.js';
 import { restoreMutants } from './restores.js';
 import { scanMutants } from './scans.js';
@@ -46,6 +47,7 @@ import { watchMutants } from './watches.js';
 export const mutants: readonly Mutant[] = [
   ...electionMutants,
   ...replicationMutants,
+  ...replicaOrderMutants,
   ...diskMutants,
   ...deploymentMutants,
   ...memoryMutants,

@@ -65,6 +65,15 @@ test('an acknowledgement waits for the disk', () => {
   expect(follower.kindsSent()).toEqual(['appendEntriesResult 1']);
 });
 
+test('a WAL write that completes out of order stops the node before it acknowledges', () => {
+  const follower = new Follower();
+  follower.hear('n1', 1, append);
+  follower.hear('n1', 1, { ...append, prevLogIndex: 1, prevLogTerm: 1, entries: [{ ...entry, index: 2 }] });
+  expect(follower.units).toHaveLength(2);
+  expect(follower.units[1]).toThrow('WAL writes must complete once each, in order');
+  expect(follower.kindsSent()).toEqual([]);
+});
+
 test('an acknowledgement is dropped if its term ends before the write is durable', () => {
   const follower = new Follower();
   follower.hear('n1', 1, append);

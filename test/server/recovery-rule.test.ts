@@ -3,7 +3,8 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { RepairGate, repairRequestIds } from '../../src/server/replica/repair-gate.js';
+import { RepairGate } from '../../src/server/replica/repair-gate.js';
+import { repairRequestIds } from '../../src/wire/peers/read-index-ids.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { Incarnations } from '../../src/server/peers/incarnations.js';
 import { RecoveryRule } from '../../src/server/lifecycle/recovery-rule.js';

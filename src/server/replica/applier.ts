@@ -45,6 +45,7 @@ export class Applier {
   private readonly host: ApplierHost;
   private queue: LogEntry[] = [];
   private position = 0;
+  private nextIndex: LogIndex;
   private current: EntryToApply | undefined;
   private scheduled = false;
   private fetching = false;
@@ -54,11 +55,19 @@ export class Applier {
   constructor(context: ApplierContext, host: ApplierHost) {
     this.context = context;
     this.host = host;
+    this.nextIndex = context.stateMachine.appliedIndex + 1;
   }
 
   /** Entries must be contiguous. The Raft core bounds how many are handed out at once. */
   enqueue(entries: readonly LogEntry[]): void {
-    for (const entry of entries) this.queue.push(entry);
+    for (const entry of entries) {
+      assert(
+        entry.index === this.nextIndex,
+        () => `entry ${entry.index} is handed out in place of ${this.nextIndex}`,
+      );
+      this.nextIndex++;
+      this.queue.push(entry);
+    }
     this.host.ownEntries.committed?.(entries.at(-1)?.index ?? 0);
     this.schedule();
   }

@@ -2,7 +2,7 @@
 // messages, apply, responses. It makes no consensus decisions, and never sends a vote or acknowledgement
 // before the state it promises is durable.
 
-import { defined } from '../../base/assert.js';
+import { assert } from '../../base/assert.js';
 import type { Clock, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ConfirmedRead, LogDivergence, Input, Output, ReadEntriesRequest } from '../../raft/io.js';
@@ -146,12 +146,15 @@ export class RaftLoop {
       else last.push(...messagesAfterPersist);
       return;
     }
-    this.walWritesInFlight.push([...messagesAfterPersist]);
+    const messages = [...messagesAfterPersist];
+    this.walWritesInFlight.push(messages);
     this.wal.noteCommitIndex(this.raft.commitIndex);
     this.wal.append(
       output,
       () => {
-        const messages = defined(this.walWritesInFlight.shift(), 'the WAL write in flight');
+        // Otherwise an acknowledgement could be sent while an earlier write is not durable.
+        const oldest = this.walWritesInFlight.shift();
+        assert(oldest === messages, 'WAL writes must complete once each, in order');
         if (this.halted) return;
         // Drop votes and acknowledgements from an earlier term: they are useless, and the log may have
         // changed since.

@@ -6,6 +6,7 @@
 import type { Millis } from '../../base/env.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
+import { barrierRequestIds } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
 
 export interface ReadBarrierContext {
@@ -15,9 +16,6 @@ export interface ReadBarrierContext {
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
 }
-
-/** ReadIndex request ids from here on belong to the read barrier. */
-export const barrierRequestIds = 2 ** 51;
 
 /** `beganMs` is the start time of the confirming round. */
 export type Reached = (beganMs: Millis) => void;

@@ -8,15 +8,13 @@
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex } from '../../raft/types.js';
+import { repairRequestIds } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
 
 export interface RepairGateContext {
   readonly raft: Pick<Raft, 'appliedIndex' | 'durableIndex' | 'leaderId'>;
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
 }
-
-/** ReadIndex request ids from here on belong to this gate. Lower ids belong to client reads. */
-export const repairRequestIds = 2 ** 50;
 
 export class RepairGate {
   private readonly context: RepairGateContext;

@@ -3,6 +3,7 @@
 // created (server/lifecycle/lifecycle.ts). The rules live in the components, not here.
 
 import type { NodeId, TimerHandle } from '../../base/env.js';
+import { assert } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import type { AppliedConfiguration } from '../../kv/tables/configuration.js';
@@ -16,7 +17,7 @@ import { decodeEntryTimes } from '../../wire/commands/entry-codec.js';
 import type { SnapshotCursor, SnapshotResult } from '../../wire/snapshots/frames.js';
 import { Applier } from './applier.js';
 import { initRaft, type CoreOptions } from './init-raft.js';
-import { RepairGate, repairRequestIds } from './repair-gate.js';
+import { RepairGate } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaDependencies } from './context.js';
 import { FreeSpace } from '../resources/free-space.js';
@@ -26,11 +27,13 @@ import { levelOfState } from './format-level.js';
 import { HashComparison } from './hash-comparison.js';
 import type { HashDifference } from '../events.js';
 import { rollbackError, historyError, stateError } from './divergence.js';
+import { assertOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
-import { barrierRequestIds, ReadBarrier } from './read-barrier.js';
+import { ReadBarrier } from './read-barrier.js';
+import { barrierRequestIds, repairRequestIds } from '../../wire/peers/read-index-ids.js';
 import { randomUint32 } from './random.js';
 import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
@@ -156,9 +159,6 @@ export class Replica implements LoopSink {
       return;
     }
     this.loop.step({ kind: 'message', message });
-    // A follower with watchers runs a read barrier once per election timeout, so the leader also takes a
-    // barrier's ReadIndex request as a request for prompt commit notices. This needs no new message type:
-    // every release already sends that request.
     if (message.kind === 'readIndex' && message.requestId >= barrierRequestIds) {
       const { env, config } = this.context;
       const untilMs = env.clock.nowMs() + 2 * config.raft.electionTimeoutMsMax;
@@ -266,6 +266,7 @@ export class Replica implements LoopSink {
 
   leadershipChanged(now: Leadership, before: Leadership): void {
     const { leaderId, term, isLeader } = now;
+    assert(term >= before.term, () => `the term went back from ${before.term} to ${term}`);
     if (isLeader) this.clusterClock.startLeading();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
@@ -324,6 +325,8 @@ export class Replica implements LoopSink {
         if (configuration?.index === index) this.membersApplied(configuration);
       },
       reached: (index) => {
+        // Before the waiting reads and watches see the state.
+        assertOrder(this.raft, this.context.stateMachine);
         this.services.stateAdvanced(index);
         this.readBarrier.reached(index);
         this.writer.noteApplied();
@@ -444,6 +447,7 @@ export class Replica implements LoopSink {
   }
 
   private tick(): void {
+    assertOrder(this.raft, this.context.stateMachine);
     this.clusterClock.advance(this.raft.leaderContactMs);
     this.clusterClock.settle(this.raft.commitIndex);
     this.lease.check();

@@ -6,6 +6,7 @@
 // captured. A view is the store as of one applied index, which a backup or an outgoing snapshot reads.
 // Nothing is removed while a view is open.
 
+import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import type { StoreView } from '../../kv/store.js';
@@ -169,8 +170,14 @@ export class StoreWriter {
     return true;
   }
 
-  private captureView(): void {
+  /** Batches that overlap could reach the store out of order, and a view must lie between two batches. */
+  private beginWrite(): void {
+    assert(!this.writing, 'a batch or view is started while another is in progress');
     this.writing = true;
+  }
+
+  private captureView(): void {
+    this.beginWrite();
     this.pins.captureNext(() => {
       this.writing = false;
       if (!this.halted) this.afterBatch();
@@ -196,7 +203,7 @@ export class StoreWriter {
       this.drained();
       return;
     }
-    this.writing = true;
+    this.beginWrite();
     this.context.store.writeBatch(operations, (error) => {
       this.writing = false;
       if (this.halted) return;
@@ -212,7 +219,7 @@ export class StoreWriter {
   private writeRemoval(): void {
     const { store, stateMachine, env } = this.context;
     this.hasGathered = false;
-    this.writing = true;
+    this.beginWrite();
     store.writeBatch(stateMachine.removal.take(), (error) => {
       this.writing = false;
       if (this.halted) return;
