@@ -163,6 +163,16 @@ export interface Network {
   stopDialing(peerId: NodeId): void;
   /** Sends one message. Drops it and returns false if the link is closed or its buffer is full. */
   send(link: LinkId, message: Uint8Array): boolean;
+  /**
+   * Like `send`, for a message to a client that is the concatenation of `parts`. Large parts are not copied, so
+   * any number of links can share them. They must never be modified.
+   */
+  sendParts?(link: LinkId, parts: readonly Uint8Array[]): boolean;
+  /**
+   * Reserves memory for large output to clients that can wait, before it is encoded. Returns false while too
+   * much of it is unsent; try again shortly. With 0 bytes it only checks.
+   */
+  reserve?(bytes: number): boolean;
   /** Bytes accepted by `send` but not yet sent; 0 for a closed link. */
   bufferedBytes(link: LinkId): number;
   /**

@@ -34,17 +34,23 @@ export interface ApiRequest {
   body(bytesMax: number): Promise<Uint8Array>;
 }
 
+/**
+ * Bytes to send. The buffers of a list are sent as one piece (one HTTP chunk). Its large buffers are not copied,
+ * so any number of responses can share them, and they must never be modified.
+ */
+export type ApiContent = string | Uint8Array | readonly Uint8Array[];
+
 export interface ApiResponse {
   readonly status: number;
   /** With lower-case names. The listener adds `content-length` and `connection`. */
   readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array | undefined;
+  readonly body?: ApiContent | undefined;
   /**
    * A streamed body, instead of `body`. The next part is requested only when the connection can take it, and a
    * caller that stops reading is disconnected. A stream that waits must end when the request's signal aborts.
    * If the stream is never started, as for HEAD, the signal aborts too.
    */
-  readonly stream?: AsyncIterable<string | Uint8Array> | undefined;
+  readonly stream?: AsyncIterable<ApiContent> | undefined;
 }
 
 /** A rejection is logged as a bug, and the connection is closed without a response. */

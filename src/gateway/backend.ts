@@ -69,9 +69,19 @@ export type ResultOf<Request extends Command | Query> = Omit<
 /** `begun`, `changes`, `mark` (progress), `resync` or `entries`. */
 export type WatchEvent = WatchFrame;
 
+/** The connection or call that several watches send to. */
+export interface WatchOutlet {
+  /** While it is false, its watches get no events, whatever their credit. */
+  readonly isWritable: boolean;
+  /** Resolves when it is writable, or its watches have been closed. */
+  drained(): Promise<void>;
+}
+
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
 export interface WatchReader {
-  /** The next events, in order. They may be shared with other readers and must not be changed. Pass `bytes` to `consumed` once they have left the process. */
+  /** The watches of one outlet must have the same principal. */
+  readonly outlet?: WatchOutlet | undefined;
+  /** The next events, in order. Readers of the same events usually get the same array, by which its encoding can be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. */
   events(events: readonly WatchEvent[], bytes: number): void;
   /**
    * Called once, last, unless the watch was closed. The backend does not resume a watch: after `UNAVAILABLE`

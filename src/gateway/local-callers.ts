@@ -1,12 +1,13 @@
 // Represents each authenticated user (principal) and address of the HTTP and etcd APIs to the node as one
 // in-process caller, for queries and watches. The node schedules heavy reads and streams fairly between
-// callers, so one principal cannot starve another.
+// callers, so one principal cannot starve another. Watches with an outlet have a caller of their own, which
+// the node serves only while the outlet is writable.
 
 import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
-import type { Principal } from './backend.js';
+import type { Principal, WatchOutlet } from './backend.js';
 import { keyOf, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
@@ -23,8 +24,6 @@ export class PrincipalCaller implements StreamCaller {
   readonly knowsSlots = false;
   readonly knowsHealth = true;
   readonly isGone = false;
-  /** Watches are limited by their credit, and queries by the adapters. */
-  readonly writableBytes = Infinity;
   readonly requests = new Map<number, (response: ResponseFrame) => void>();
   readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
   lastId = 0;
@@ -32,6 +31,11 @@ export class PrincipalCaller implements StreamCaller {
   constructor(principal: Principal, address = principal.address ?? '') {
     this.address = address;
     this.principal = withoutAddress(principal);
+  }
+
+  /** Watches are limited by their credit, and queries by the adapters. */
+  get writableBytes(): number {
+    return Infinity;
   }
 
   isCancelled(requestId: number): boolean {
@@ -52,9 +56,33 @@ export class PrincipalCaller implements StreamCaller {
   }
 }
 
+class OutletCaller extends PrincipalCaller {
+  private readonly context: GatewayContext;
+  private readonly outlet: WatchOutlet;
+  private isWaiting = false;
+
+  constructor(principal: Principal, context: GatewayContext, outlet: WatchOutlet) {
+    super(principal);
+    this.context = context;
+    this.outlet = outlet;
+  }
+
+  /** After it has returned 0, the node is notified when the outlet drains. */
+  override get writableBytes(): number {
+    if (this.outlet.isWritable) return Infinity;
+    if (this.isWaiting) return 0;
+    this.isWaiting = true;
+    void this.outlet.drained().then(() => {
+      this.isWaiting = false;
+      this.context.node.local.drained(this);
+    });
+    return 0;
+  }
+}
+
 export class PrincipalCallers {
   private readonly context: GatewayContext;
-  private readonly callers = new Map<string, PrincipalCaller>();
+  private readonly callers = new Map<string | WatchOutlet, PrincipalCaller>();
   private sweepTimer: TimerHandle | undefined;
 
   constructor(context: GatewayContext) {
@@ -62,11 +90,14 @@ export class PrincipalCallers {
   }
 
   /** The caller stays valid as long as it has a request or a stream. */
-  of(principal: Principal): PrincipalCaller {
-    const key = keyOf(principal);
+  of(principal: Principal, outlet?: WatchOutlet): PrincipalCaller {
+    const key = outlet ?? keyOf(principal);
     let caller = this.callers.get(key);
     if (caller === undefined) {
-      caller = new PrincipalCaller(principal);
+      caller =
+        outlet === undefined
+          ? new PrincipalCaller(principal)
+          : new OutletCaller(principal, this.context, outlet);
       this.callers.set(key, caller);
       this.setSweep();
     }

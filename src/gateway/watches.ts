@@ -1,5 +1,5 @@
 // Runs the watches of the HTTP and etcd APIs on the node, in process. The node produces events in the middle
-// of its own work, so the events are queued and passed to their readers afterwards, all in one deferred step.
+// of its own work, so the events are queued and passed to their readers afterwards, in deferred steps.
 
 import { KvorumError } from '../base/errors.js';
 import { errorOf, rejectedStream, validateStreamRequest } from '../client/internal.js';
@@ -16,6 +16,9 @@ import type { WatchEvent, WatchHandle, WatchReader, WatchRequest } from './backe
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
 import { checked } from './validation.js';
+
+/** A frame costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
+const tickFramesMax = 256;
 
 /** Watches of the same keys get the same payload, which is decoded once for all of them. */
 const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
@@ -89,7 +92,7 @@ export class Watches {
   private readonly context: GatewayContext;
   private readonly callers: PrincipalCallers;
   /** Bounded by the watches' credit. */
-  private queue: { readonly watch: LocalWatch; readonly frame: StreamData | StreamEnd }[] = [];
+  private readonly queue: { readonly watch: LocalWatch; readonly frame: StreamData | StreamEnd }[] = [];
 
   constructor(context: GatewayContext, callers: PrincipalCallers) {
     this.context = context;
@@ -97,15 +100,15 @@ export class Watches {
   }
 
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
-    const { node, env } = this.context;
+    const { node } = this.context;
     const argument = this.isClosed ? stoppedError() : argumentOf(request, creditBytes);
     if (argument instanceof KvorumError) return this.rejected(argument, reader);
-    const caller = this.callers.of(principal);
+    const caller = this.callers.of(principal, reader.outlet);
     const watch = new LocalWatch(this.context, caller, reader);
     const { requestId } = watch;
     caller.streams.set(requestId, (frame) => {
       watch.queuedFrames++;
-      if (this.queue.push({ watch, frame }) === 1) env.timers.defer(() => this.deliver());
+      if (this.queue.push({ watch, frame }) === 1) this.deliverLater();
     });
     node.local.openStream(caller, {
       kind: 'openStream',
@@ -124,10 +127,14 @@ export class Watches {
     return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };
   }
 
+  private deliverLater(): void {
+    this.context.env.timers.defer(() => this.deliver(tickFramesMax));
+  }
+
   /** Passes the queued events to their readers. */
-  deliver(): void {
-    const { queue } = this;
-    this.queue = [];
+  deliver(framesMax = Infinity): void {
+    const queue = this.queue.splice(0, framesMax);
+    if (this.queue.length > 0) this.deliverLater();
     for (const { watch, frame } of queue) watch.deliver(frame);
   }
 }

@@ -140,6 +140,7 @@ export class ServerNode {
       streamsMax: config.limits.streamsMax,
       sliceMs: config.sliceMs,
       wake,
+      defer: (callback) => timers.defer(callback),
     });
     const marker = new AccessMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
@@ -302,7 +303,7 @@ export class ServerNode {
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
   abort(error: Error): void {
-    this.contain(() => this.dispatcher.streams.flush());
+    this.contain(() => this.dispatcher.streams.serveReaders());
     this.fail(error);
   }
 

@@ -174,6 +174,7 @@ function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): Wat
     sliceMs: config.sliceMs,
     confirmMs: config.raft.electionTimeoutMsMax,
     waitingBytesMax: watchesWaitingBytesMax,
+    reserve: (bytes) => env.network.reserve?.(bytes) ?? true,
     report: env.report,
     seed: randomUint32(env.entropy),
     awaitReadBarrier: (reached) => readPoints.await(reached),

@@ -5,8 +5,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Identity, Origin } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import type { ApiRequest, ApiResponse } from '../base/http.js';
+import type { ApiContent, ApiRequest, ApiResponse } from '../base/http.js';
 import type { TransportLimits } from './limits.js';
+import { SendQueue, sliceBytesFor } from './send-queue.js';
 
 /** What all requests of one connection share. */
 export interface ApiCaller {
@@ -31,6 +32,7 @@ const lingerMs = 2_000;
  */
 const textLengthMax = 16 * 1_024;
 const noBytes = new Uint8Array(0);
+const lineEnd = Buffer.from('\r\n');
 
 export class ApiExchange implements ApiRequest {
   readonly method: string;
@@ -42,12 +44,15 @@ export class ApiExchange implements ApiRequest {
   readonly remote: Origin;
   /** The bytes of the request's body that are in memory. */
   bodyBytes = 0;
+  /** Set once the response has sent a list of buffers. */
+  queue: SendQueue | undefined;
   private readonly request: IncomingMessage;
   private readonly response: ServerResponse;
   private readonly caller: ApiCaller;
   private readonly limits: ExchangeLimits;
   private controller: AbortController | undefined;
   private isAborted = false;
+  private onQueueEmptied: (() => void) | undefined;
 
   constructor(
     request: IncomingMessage,
@@ -100,7 +105,7 @@ export class ApiExchange implements ApiRequest {
     this.controller?.abort();
   }
 
-  /** Sends the response. For a stream, returns a promise that settles when the stream has ended. */
+  /** Sends the response. For a stream or a list of buffers, returns a promise that settles at its end. */
   send({ status, headers, body = '', stream }: ApiResponse): Promise<void> | undefined {
     const { request, response } = this;
     this.bodyBytes = 0;
@@ -115,7 +120,11 @@ export class ApiExchange implements ApiRequest {
       response.writeHead(status, fields).flushHeaders();
       return this.pump(stream);
     }
-    const payload = sendable(body);
+    if (isList(body) && !isUnread) {
+      response.writeHead(status, [...fields, 'content-length', String(byteLength(body))]);
+      return this.pump([body]);
+    }
+    const payload = isList(body) ? Buffer.concat(body) : sendable(body);
     if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
     response.writeHead(status, fields);
     if (isUnread) this.endAfterBody(payload);
@@ -176,31 +185,68 @@ export class ApiExchange implements ApiRequest {
     request.once('end', () => response.end()).resume();
   }
 
-  private async pump(stream: AsyncIterable<string | Uint8Array>): Promise<void> {
+  private async pump(stream: AsyncIterable<ApiContent> | Iterable<ApiContent>): Promise<void> {
     const { socket } = this.request;
     for await (const part of stream) {
-      if (!socket.destroyed && !this.response.write(sendable(part))) await this.drained();
+      if (!socket.destroyed) this.write(part);
+      while (this.isBacklogged) await this.drained();
       if (socket.destroyed) return;
     }
     if (this.isAborted) this.response.once('finish', () => socket.destroySoon());
     this.end();
   }
 
-  /** Resolves when the connection can take more, or has closed. */
+  private get isBacklogged(): boolean {
+    return (
+      !this.request.socket.destroyed && (this.response.writableNeedDrain || this.queue?.isEmpty === false)
+    );
+  }
+
+  private write(part: ApiContent): void {
+    const { request, response } = this;
+    if (!isList(part)) return void response.write(sendable(part));
+    const bytes = byteLength(part);
+    // An empty chunk would end the response.
+    if (bytes === 0) return;
+    // Node 20 makes a chunk of every write, so the chunk's framing is written here and Node's is suspended.
+    const isChunked = response.chunkedEncoding;
+    this.queue ??= new SendQueue({
+      write: (chunk, _isLast, done) => {
+        response.chunkedEncoding = false;
+        response.write(chunk, done);
+        response.chunkedEncoding = isChunked;
+      },
+      sliceBytes: () => sliceBytesFor(request.socket),
+      emptied: () => this.onQueueEmptied?.(),
+    });
+    this.queue.sendParts(isChunked ? [Buffer.from(`${bytes.toString(16)}\r\n`), ...part, lineEnd] : part);
+  }
+
+  /** Resolves when the connection has made progress, or has closed. */
   private drained(): Promise<void> {
     const { response } = this;
     const { socket } = this.request;
     socket.setTimeout(this.limits.apiStallTimeoutMs);
     return new Promise((resolve) => {
       const done = (): void => {
+        this.onQueueEmptied = undefined;
         response.off('drain', done);
         socket.off('close', done).setTimeout(0);
         resolve();
       };
+      this.onQueueEmptied = done;
       response.on('drain', done);
       socket.on('close', done);
     });
   }
+}
+
+function isList(content: ApiContent): content is readonly Uint8Array[] {
+  return Array.isArray(content);
+}
+
+function byteLength(parts: readonly Uint8Array[]): number {
+  return parts.reduce((sum, { length }) => sum + length, 0);
 }
 
 function sendable(part: string | Uint8Array): string | Uint8Array {

@@ -8,7 +8,7 @@ import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
 import { originOf } from './admission.js';
 import { ApiExchange, type ApiCaller } from './api-exchange.js';
-import type { BufferHolder } from './buffer-budget.js';
+import type { BufferHolder, SharedPart } from './buffer-budget.js';
 import type { TransportEvent } from './events.js';
 import type { TransportLimits } from './limits.js';
 
@@ -46,7 +46,15 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   }
 
   get heldBytes(): number {
-    return this.socket.destroyed ? 0 : this.socket.writableLength + (this.exchange?.bodyBytes ?? 0);
+    if (this.socket.destroyed) return 0;
+    const { writableLength } = this.socket;
+    return (
+      (this.exchange?.queue?.heldBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0)
+    );
+  }
+
+  get sharedParts(): readonly SharedPart[] | undefined {
+    return this.socket.destroyed ? undefined : this.exchange?.queue?.sharedParts;
   }
 
   /** Whether it has a client slot, and has not used it since `sinceMs`. */

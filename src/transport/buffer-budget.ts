@@ -1,14 +1,31 @@
 // Enforces the memory budget that all connections share for unsent, unhandled and partly received messages.
 // Per-connection limits are not enough when thousands of connections reach their limit at once. This file
-// selects the connections to close; the network closes them.
+// selects the connections to close, and decides when watches must wait; the network closes the connections.
+
+/** An unsent buffer that other connections may hold too. It counts once, in equal shares. */
+export interface SharedPart {
+  readonly bytes: Uint8Array;
+  /** When it was queued, by `performance.now`. */
+  readonly sinceMs: number;
+}
 
 export interface BufferHolder {
-  /** Computed on each access. */
+  /** Excludes `sharedParts`. Computed on each access. */
   readonly heldBytes: number;
+  readonly sharedParts?: readonly SharedPart[] | undefined;
 }
 
 /** Eviction reduces usage to this fraction of the budget, so that the next one is not due immediately. */
 const targetFraction = 0.75;
+/** Recent parts may take this fraction of the budget. Above it, reservations fail. */
+const recentFraction = 1 / 4;
+/** Usage is measured again after this fraction of the budget has been reserved. */
+const stepFraction = 1 / 16;
+/**
+ * A part that is unsent for longer belongs to a slow reader. It no longer makes other readers wait, and its
+ * connection is among the first to be closed.
+ */
+const recentMs = 2_000;
 
 export interface Eviction<H extends BufferHolder> {
   /** Total usage before the eviction. */
@@ -16,27 +33,80 @@ export interface Eviction<H extends BufferHolder> {
   readonly holders: readonly H[];
 }
 
-/** Selects the largest consumers to close. Returns `undefined` if usage is within the budget. */
+interface Usage<H> {
+  readonly holder: H;
+  bytes: number;
+  /** The part of `bytes` that is in recently queued shared parts. */
+  recentBytes: number;
+}
+
+function measure<H extends BufferHolder>(all: Iterable<H>, nowMs: number): Usage<H>[] {
+  const usages: (Usage<H> & { readonly parts: readonly SharedPart[] })[] = [];
+  const counts = new Map<Uint8Array, number>();
+  for (const holder of all) {
+    const { heldBytes: bytes, sharedParts: parts = [] } = holder;
+    if (bytes > 0 || parts.length > 0) usages.push({ holder, bytes, recentBytes: 0, parts });
+    for (const part of parts) counts.set(part.bytes, (counts.get(part.bytes) ?? 0) + 1);
+  }
+  for (const usage of usages) {
+    for (const { bytes, sinceMs } of usage.parts) {
+      const share = bytes.length / (counts.get(bytes) ?? 1);
+      usage.bytes += share;
+      if (nowMs - sinceMs < recentMs) usage.recentBytes += share;
+    }
+  }
+  return usages;
+}
+
+/**
+ * Selects the largest consumers to close, and last those that hold only recent parts. Returns `undefined` if
+ * usage is within the budget.
+ */
 export function selectEvictions<H extends BufferHolder>(
   all: Iterable<H>,
   bytesMax: number,
+  nowMs = performance.now(),
 ): Eviction<H> | undefined {
-  const holding: { readonly holder: H; readonly bytes: number }[] = [];
-  let heldBytes = 0;
-  for (const holder of all) {
-    const bytes = holder.heldBytes;
-    if (bytes === 0) continue;
-    heldBytes += bytes;
-    holding.push({ holder, bytes });
-  }
+  const usages = measure(all, nowMs);
+  const heldBytes = Math.round(usages.reduce((sum, { bytes }) => sum + bytes, 0));
   if (heldBytes <= bytesMax) return undefined;
-  holding.sort((a, b) => b.bytes - a.bytes);
+  usages.sort((a, b) => b.bytes - b.recentBytes - (a.bytes - a.recentBytes) || b.bytes - a.bytes);
   const holders: H[] = [];
   let left = heldBytes;
-  for (const { holder, bytes } of holding) {
+  for (const { holder, bytes } of usages) {
     if (left <= bytesMax * targetFraction) break;
     holders.push(holder);
     left -= bytes;
   }
   return { heldBytes, holders };
+}
+
+/** Paces the output that can wait, so that readers who keep reading never fill the budget. */
+export class Reservations {
+  private readonly holders: () => Iterable<BufferHolder>;
+  private readonly bytesMax: number;
+  /** What may be reserved before the next measurement. */
+  private freeBytes = 0;
+  private isFull = false;
+
+  constructor(holders: () => Iterable<BufferHolder>, bytesMax: number) {
+    this.holders = holders;
+    this.bytesMax = bytesMax;
+  }
+
+  /** See `Network.reserve`. A reservation is not returned: the next measurement replaces it. */
+  reserve(bytes: number, nowMs = performance.now()): boolean {
+    if (this.freeBytes <= 0 && !this.isFull) {
+      const usedBytes = measure(this.holders(), nowMs).reduce((sum, { recentBytes }) => sum + recentBytes, 0);
+      this.freeBytes = Math.min(this.bytesMax * stepFraction, this.bytesMax * recentFraction - usedBytes);
+      this.isFull = this.freeBytes <= 0;
+    }
+    if (!this.isFull) this.freeBytes -= bytes;
+    return !this.isFull;
+  }
+
+  /** Lets the next reservation measure again after one has failed. Call it periodically. */
+  retry(): void {
+    this.isFull = false;
+  }
 }

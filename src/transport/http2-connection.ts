@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import type { Identity, Origin } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { originOf } from './admission.js';
-import type { BufferHolder } from './buffer-budget.js';
+import type { BufferHolder, SharedPart } from './buffer-budget.js';
 import { Http2Output, type OutputScheduler } from './http2-output.js';
 
 export interface Http2ConnectionOptions {
@@ -35,6 +35,8 @@ export class Http2Connection implements BufferHolder {
   readonly admit: () => KvorumError | undefined;
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
+  /** Set by the server: the shared buffers that this connection's calls have yet to send. */
+  listSharedParts: () => readonly SharedPart[] = () => [];
   /** Set by the server: changes each piece of input before it is delivered. */
   filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
@@ -75,6 +77,10 @@ export class Http2Connection implements BufferHolder {
 
   get heldBytes(): number {
     return this.stream.destroyed ? 0 : this.output.unsentBytes + this.countHeldBytes();
+  }
+
+  get sharedParts(): readonly SharedPart[] {
+    return this.stream.destroyed ? [] : this.listSharedParts();
   }
 
   drop(): void {

@@ -8,9 +8,13 @@ import { asBuffer } from '../base/bytes.js';
 import type { Identity, LinkId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
 import type { SlotKind } from './admission.js';
+import type { SharedPart } from './buffer-budget.js';
+import { SendQueue, sliceBytesFor } from './send-queue.js';
 
 export interface LinkEvents {
   onMessage(link: Link, message: Uint8Array): void;
+  /** The messages that `sendParts` had to queue have been sent. */
+  onDrained(link: Link): void;
   /** The remote side closed the link, it failed, or it violated the protocol. Not called after `close`. */
   onGone(link: Link, reason: string): void;
 }
@@ -40,6 +44,8 @@ const closeUnsupportedData = 1_003;
 const closeReasonBytesMax = 120;
 
 const binary = { binary: true, compress: false, fin: true } as const;
+/** A fragment that does not end its message (RFC 6455 §5.4). */
+const fragment = { ...binary, fin: false } as const;
 
 export class Link {
   readonly id: LinkId;
@@ -51,6 +57,7 @@ export class Link {
   token: string | undefined;
   private readonly bufferedBytesMax: number;
   private readonly events: LinkEvents;
+  private readonly queue: SendQueue;
   /** Once true, nothing is sent and no event is passed on. Never becomes false again. */
   private ended = false;
   /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
@@ -74,6 +81,11 @@ export class Link {
     this.token = options.token;
     this.bufferedBytesMax = options.bufferedBytesMax;
     this.events = options.events;
+    this.queue = new SendQueue({
+      write: (chunk, isLast, done) => this.webSocket.send(asBuffer(chunk), isLast ? binary : fragment, done),
+      sliceBytes: () => sliceBytesFor(this.socket),
+      emptied: () => this.events.onDrained(this),
+    });
     this.messageEndBytes = options.socket.bytesRead;
     this.webSocket.on('message', (data, isBinary) => this.receive(data as Buffer, isBinary));
     // After an error the closing handshake may never finish, so the link ends immediately.
@@ -83,25 +95,31 @@ export class Link {
 
   /** Drops the message and returns false if the link is closed or its buffer limit would be exceeded. */
   send(message: Uint8Array): boolean {
-    assert(
-      message.length <= wireLimits.messageBytesMax,
-      () => `a message of ${message.length} bytes is over the limit that every receiver enforces`,
-    );
-    if (this.ended || this.webSocket.readyState !== this.webSocket.OPEN) return false;
-    if (this.webSocket.bufferedAmount + message.length > this.bufferedBytesMax) return false;
-    this.webSocket.send(asBuffer(message), binary);
+    if (!this.accepts(message.length)) return false;
+    this.queue.send(message);
+    return true;
+  }
+
+  /** See `Network.sendParts`. */
+  sendParts(parts: readonly Uint8Array[]): boolean {
+    if (!this.accepts(parts.reduce((sum, { length }) => sum + length, 0))) return false;
+    this.queue.sendParts(parts);
     return true;
   }
 
   get bufferedBytes(): number {
-    return this.ended ? 0 : this.webSocket.bufferedAmount;
+    return this.ended ? 0 : this.webSocket.bufferedAmount + this.queue.waitingBytes;
   }
 
   /** Memory used by this link for unsent, unhandled and partly received messages. */
   get heldBytes(): number {
     if (this.ended) return 0;
     const partBytes = this.socket.bytesRead - this.messageEndBytes;
-    return this.webSocket.bufferedAmount + this.waitingBytes + partBytes;
+    return this.queue.heldBytes(this.webSocket.bufferedAmount) + this.waitingBytes + partBytes;
+  }
+
+  get sharedParts(): readonly SharedPart[] {
+    return this.queue.sharedParts;
   }
 
   /** Terminates the link and frees its buffers immediately. */
@@ -128,6 +146,7 @@ export class Link {
     this.ended = true;
     // Resume reading to receive the remote close frame.
     this.resume();
+    this.queue.flush();
     this.webSocket.close(closeNormal, clipUtf8(reason, closeReasonBytesMax));
   }
 
@@ -159,6 +178,15 @@ export class Link {
     }
   }
 
+  private accepts(bytes: number): boolean {
+    assert(
+      bytes <= wireLimits.messageBytesMax,
+      () => `a message of ${bytes} bytes is over the limit that every receiver enforces`,
+    );
+    if (this.ended || this.webSocket.readyState !== this.webSocket.OPEN) return false;
+    return this.bufferedBytes + bytes <= this.bufferedBytesMax;
+  }
+
   private receive(data: Buffer, isBinary: boolean): void {
     if (this.ended) return;
     this.messageEndBytes = this.socket.bytesRead;
@@ -173,6 +201,7 @@ export class Link {
   private end(reason: string): void {
     if (this.ended) return;
     this.ended = true;
+    this.queue.clear();
     this.events.onGone(this, reason);
   }
 }

@@ -15,7 +15,7 @@ import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
 import type { Http2Connection } from './http2-connection.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
-import { selectEvictions } from './buffer-budget.js';
+import { Reservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
 import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
@@ -60,6 +60,7 @@ export class WebSocketNetwork implements Network {
   private readonly dialedBy = new Map<LinkId, Dialer>();
   /** Every WebSocket that is not fully closed yet, including those whose link has already ended. */
   private readonly webSockets = new Set<WebSocket>();
+  private readonly reservations: Reservations;
   private readonly livenessTimer: NodeJS.Timeout;
   private checkedGroup = 0;
   private isIsolated = false;
@@ -80,12 +81,14 @@ export class WebSocketNetwork implements Network {
     });
     this.linkEvents = {
       onMessage: (link, message) => this.currentHandler().onMessage(link.id, message),
+      onDrained: (link) => this.drained(link),
       onGone: (link, reason) => this.gone(link, reason),
     };
     this.dialerEvents = {
       onOpen: (dialer, connection) => this.dialed(dialer, connection),
       onFailed: (dialer, reason, isRejected) => this.dialFailed(dialer, reason, isRejected),
     };
+    this.reservations = new Reservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
     this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroups);
     // The ping timer must not keep the process alive.
     this.livenessTimer.unref();
@@ -156,6 +159,14 @@ export class WebSocketNetwork implements Network {
 
   send(link: LinkId, message: Uint8Array): boolean {
     return this.links.get(link)?.send(message) ?? false;
+  }
+
+  sendParts(link: LinkId, parts: readonly Uint8Array[]): boolean {
+    return this.links.get(link)?.sendParts(parts) ?? false;
+  }
+
+  reserve(bytes: number): boolean {
+    return this.reservations.reserve(bytes);
   }
 
   bufferedBytes(link: LinkId): number {
@@ -258,11 +269,13 @@ export class WebSocketNetwork implements Network {
     const link = this.open({ ...connection, inboundKind: kind, bufferedBytesMax });
     if (isClient) {
       // A socket emits `drain` after exceeding its high-water mark, which is far below `linkBacklogBytes`.
-      socket.on('drain', () => {
-        if (this.links.has(link.id)) this.currentHandler().onClientDrained(link.id);
-      });
+      socket.on('drain', () => this.drained(link));
       this.currentHandler().onClientAccepted(link.id);
     } else this.currentHandler().onPeerAccepted(link.id);
+  }
+
+  private drained(link: Link): void {
+    if (this.links.has(link.id)) this.currentHandler().onClientDrained(link.id);
   }
 
   private dialed(dialer: Dialer, connection: Connection): void {
@@ -325,6 +338,7 @@ export class WebSocketNetwork implements Network {
     const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
     for (const link of this.groupOf(this.checkedGroup)) link.checkLiveness(silentChecksMax);
     this.enforceBufferBudget();
+    this.reservations.retry();
   }
 
   /**

@@ -61,7 +61,6 @@ async function serve({
   const grpc = new GrpcServer({
     server,
     clock: systemClock,
-    bufferedBytesMax: 2 ** 28,
     limits: { prefaceTimeoutMs: 60_000, ...limits },
   });
   const node = await startNode({ limits: { httpTimeoutMs: 60_000, ...transport } });
@@ -200,6 +199,44 @@ test('a stream that is not read stops its handler, and continues when it is read
   await aWhile();
   expect(sent).toBeLessThan(20);
   expect([await outcomeOf(stream), sent]).toEqual(['14 etcdserver: server stopped', 100]);
+});
+
+test('shared responses arrive whole and in order, before the status', async () => {
+  const events = [200_000, 3, 9_000].map((length) => ({ kv: { value: Buffer.alloc(length, length % 251) } }));
+  const shared = events.map((event) => ({ events: [event] }));
+  const { dial } = await serve({
+    stream: (_call, out) => {
+      out.send({ watch_id: 1n }, shared);
+      out.send({ canceled: true });
+      return Promise.resolve();
+    },
+  });
+  const session = dial();
+  const expected = Buffer.concat([
+    encodeFrame('WatchResponse', { watch_id: 1n, events }),
+    encodeFrame('WatchResponse', { canceled: true }),
+  ]);
+  for (const stream of [open(session, watch), open(session, watch)]) {
+    const chunks: Buffer[] = [];
+    expect(await outcomeOf(stream.on('data', (chunk: Buffer) => chunks.push(chunk)))).toBe('0');
+    await until(() => stream.readableEnded, 'the end of the response');
+    expect(Buffer.concat(chunks).equals(expected)).toBe(true);
+  }
+});
+
+test('cancelled reads do not use up a connection', async () => {
+  const response = { prev_kv: { value: Buffer.alloc(30_000_000) } };
+  const { dial } = await serve({
+    unary: (running) => Promise.resolve(running.token === undefined ? {} : response),
+    transport: { bufferedBytesMax: 2 ** 30 },
+  });
+  const session = dial();
+  for (let count = 0; count < 10; count++) {
+    const stream = open(session, put, { token: 'large' }).end(request);
+    await once(stream, 'response');
+    stream.resume().close(constants.NGHTTP2_CANCEL);
+    expect(await call(session, request)).toBe('0');
+  }
 });
 
 test('unread responses count in the buffer budget, which closes the connection that holds them', async () => {

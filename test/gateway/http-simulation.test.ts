@@ -19,6 +19,7 @@ import {
 import { iterations } from '../iterations.js';
 import { backendOf } from './backends.js';
 import { injectFaults } from './faults.js';
+import { contentToText } from './http/formats.js';
 
 const seedCount = Number(process.env['KVORUM_HTTP_SEEDS'] || iterations(8, 1));
 const faultsMs = 8_000;
@@ -102,7 +103,7 @@ class Run {
     const after = cluster.status(node);
     if (after.state === 'down' || after.starts !== starts || this.prng.chance(0.05)) return 'lost';
     if (response.headers['idempotent-replayed'] !== undefined) this.replays++;
-    return { ...response, body: Buffer.from(response.body ?? '').toString() };
+    return { ...response, body: contentToText(response.body) };
   }
 }
 

@@ -99,8 +99,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'a revision is split over several responses',
       'watch/watcher.ts',
-      'if (frame.more) continue;',
-      '',
+      'if (!run.more) this.sendEvents(',
+      'this.sendEvents(',
       'a response holds whole revisions, and nothing comes between its fragments',
     ],
     [

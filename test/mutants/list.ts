@@ -15,6 +15,7 @@ import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
+import { fanOutMutants } from './fan-out.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { gatewayMutants } from './gateway.js';
@@ -57,6 +58,7 @@ export const mutants: readonly Mutant[] = [
   ...transactionMutants,
   ...compactionMutants,
   ...watchMutants,
+  ...fanOutMutants,
   ...leaseMutants,
   ...lockMutants,
   ...eventLogMutants,

@@ -151,7 +151,15 @@ describe('a local caller', () => {
 describe('the dispatcher', () => {
   const { clock } = new VirtualTime();
   const nothing = (): void => undefined;
-  const options = { topics: {}, clock, report: nothing, streamsMax: 10, sliceMs: 2, wake: nothing };
+  const options = {
+    topics: {},
+    clock,
+    report: nothing,
+    streamsMax: 10,
+    sliceMs: 2,
+    wake: nothing,
+    defer: nothing,
+  };
 
   it('passes the caller to requests, watches and backups', () => {
     const seen: Caller[] = [];

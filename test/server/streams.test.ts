@@ -57,6 +57,16 @@ function data(world: ClientsWorld, link: LinkId): StreamData[] {
 }
 
 describe('a tick', () => {
+  test('sends no more than its budget, however often it is flushed', () => {
+    const world = connected(1);
+    world.say(1, openNumbers(1, 40, 100_000, 16_000_000));
+    const next = new Map<number, number>();
+    for (let flushes = 0; flushes < 40; flushes++) world.streams.flush();
+    expect(lengths(world, 1, next).length).toBe(11);
+    world.turns();
+    expect(lengths(world, 1, next).length).toBe(29);
+  });
+
   test('stops polling once its time slice is over, within a stream and between streams', () => {
     const world = connected(1);
     const sources = [1, 2, 3].map((requestId) => held(world, 1, requestId, 1_000));

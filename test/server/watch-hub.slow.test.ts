@@ -92,7 +92,11 @@ describe('each watch receives exactly its changes from the log', () => {
       const dice = new Dice(seed);
       const world = new WatchWorld(waitingBytesMax);
       try {
-        for (let steps = 0; steps < 200; steps++) step(world, dice, valueBytes);
+        for (let steps = 0; steps < 200; steps++) {
+          world.hasMemory = seed % 3 > 0 || steps % 50 < 30;
+          step(world, dice, valueBytes);
+        }
+        world.hasMemory = true;
         world.hub.applied();
         world.settle();
         for (const reader of world.readers) reader.expectAtEnd();

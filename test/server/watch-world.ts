@@ -31,6 +31,8 @@ export class WatchWorld {
   readonly log: Logged[] = [];
   readonly readers: Reader[] = [];
   readonly hub: WatchHub;
+  /** Whether reservations succeed. */
+  hasMemory = true;
   private readonly current = new Map<string, string>();
 
   constructor(waitingBytesMax: number) {
@@ -41,6 +43,7 @@ export class WatchWorld {
       sliceMs: 2,
       confirmMs: 1_000,
       waitingBytesMax,
+      reserve: () => this.hasMemory,
       seed: 1,
       awaitReadBarrier: (reached) => {
         let isWanted = true;
@@ -139,6 +142,7 @@ export class Reader implements StreamOut {
   readonly request: WatchRequest;
   /** The kinds of frames received. */
   readonly met = new Set<string>();
+  readonly payloads: Uint8Array[] = [];
   ended: string | undefined;
   private readonly world: WatchWorld;
   private readonly source: StreamSource;
@@ -171,6 +175,7 @@ export class Reader implements StreamOut {
     for (; read < payloadsMax && !this.isClosed; read++) {
       const payload = this.source.next();
       if (payload === undefined) break;
+      this.payloads.push(payload);
       for (const frame of decodeWatchFrames(payload)) this.check(frame);
     }
     return read;

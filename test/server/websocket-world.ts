@@ -83,6 +83,7 @@ export class ClientsWorld {
   readonly clients: Clients;
   /** A flush was requested for the end of the tick. */
   isWoken = false;
+  private readonly nextTick: (() => void)[] = [];
 
   constructor(limits: Partial<WorldLimits> = {}, request?: ClientsOptions['request']) {
     const { requestsMax, streamsMax, nodeStreamsMax } = { ...defaultLimits, ...limits };
@@ -93,6 +94,7 @@ export class ClientsWorld {
       streamsMax: nodeStreamsMax,
       sliceMs: 2,
       wake: () => (this.isWoken = true),
+      defer: (callback) => this.nextTick.push(callback),
     });
     this.clients = new Clients({
       tokens: { authenticate: unexpected, hold: unexpected },
@@ -135,6 +137,7 @@ export class ClientsWorld {
     this.isWoken = false;
     this.clients.flush();
     this.streams.flush();
+    for (const callback of this.nextTick.splice(0)) callback();
   }
 
   /** Runs ticks until no more are requested. */

@@ -56,7 +56,7 @@ async function load(backend: Backend, { options, report }: NodeParts): Promise<L
   const server = createEtcdServer(backend, settings, (path, error) =>
     report({ kind: 'httpRequestFailed', path, error: String(error) }),
   );
-  const grpc = new GrpcServer({ server, clock: backend.env.clock, bufferedBytesMax });
+  const grpc = new GrpcServer({ server, clock: backend.env.clock });
   const stop = async (): Promise<void> => {
     server.close();
     // The streams write their status before the connections begin to close.

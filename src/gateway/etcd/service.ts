@@ -66,8 +66,12 @@ export class EtcdCall {
 
 /** The sending side of a streaming call. */
 export interface ResponseStream<Response> {
-  /** Always accepts the response. Does nothing once the call is cancelled. */
-  send(response: Response): void;
+  /**
+   * Always accepts the response. Does nothing once the call is cancelled. The `shared` messages are merged into
+   * it, and encoded once for all calls that pass the same objects. They must never change, and all set only the
+   * same field, which `response` leaves out.
+   */
+  send(response: Response, shared?: readonly Response[]): void;
   /** False while the client is not keeping up. The handler should then produce no more. */
   readonly isWritable: boolean;
   /** Resolves when the stream is writable or the call is cancelled. */

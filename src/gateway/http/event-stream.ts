@@ -9,7 +9,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { WatchEvent } from '../backend.js';
 import { problemOf } from './problem.js';
 import { eventToJson, recordToJson } from './reply.js';
-import { stalledError } from './watch-queue.js';
+import { stalledError, type Delivery } from './watch-queue.js';
 
 /** The interval of progress events. It is shorter than the idle timeouts of common proxies. */
 const progressIntervalMs = 15_000;
@@ -17,6 +17,11 @@ const progressIntervalMs = 15_000;
 const retryMs = 500;
 
 type EventOf<Kind> = Extract<WatchEvent, { kind: Kind }>;
+/** Returns the text of one event. */
+type Format = () => string;
+
+/** The text of a delivery is encoded once for all streams whose encoders are in the same state. */
+const sharedTexts = new WeakMap<Delivery, Map<string, Uint8Array>>();
 
 export class EventEncoder {
   private readonly clock: Clock;
@@ -26,6 +31,7 @@ export class EventEncoder {
   private resync: { readonly revision: Revision; readonly reason: string; isFirst: boolean } | undefined;
   private progressDueMs: number;
   private isFirst = true;
+  private parts: Uint8Array[] = [];
 
   constructor(clock: Clock, keysOnly: boolean) {
     this.clock = clock;
@@ -33,21 +39,53 @@ export class EventEncoder {
     this.progressDueMs = clock.nowMs() + progressIntervalMs;
   }
 
-  /** The text to send, which may be empty. Throws if the node reports that it has stalled. */
-  encode(event: WatchEvent): string {
+  get isEmpty(): boolean {
+    return this.parts.length === 0;
+  }
+
+  /** Returns the text that was added since the last call. Its buffers may be shared. */
+  take(): Uint8Array[] {
+    return this.parts.splice(0);
+  }
+
+  /** Throws if the node reports that it has stalled. */
+  add(delivery: Delivery): void {
+    if (!delivery.every(({ kind }) => kind === 'changes' || kind === 'entries')) {
+      for (const event of delivery) this.addText(this.advance(event)?.());
+      return;
+    }
+    const state = `${this.keysOnly} ${this.isFirst} ${JSON.stringify(this.resync)}`;
+    const events = delivery.map((event) => this.advance(event));
+    const texts = sharedTexts.get(delivery) ?? new Map<string, Uint8Array>();
+    const text = texts.get(state) ?? Buffer.from(events.map((format) => format?.()).join(''));
+    sharedTexts.set(delivery, texts.set(state, text));
+    this.parts.push(text);
+  }
+
+  /** Adds the last event of a stream. */
+  addError(error: KvorumError): void {
+    this.addText(this.event('error', undefined, () => problemOf(error))());
+  }
+
+  private addText(text: string | undefined): void {
+    if (text !== undefined) this.parts.push(Buffer.from(text));
+  }
+
+  /** Moves the position past the event. Returns a function that formats it, if it is to be sent. */
+  private advance(event: WatchEvent): Format | undefined {
     switch (event.kind) {
       case 'begun':
         return this.progress(event.revision);
       case 'mark':
         if (event.state === 'stalled') throw stalledError();
-        if (this.position === undefined || this.clock.nowMs() < this.progressDueMs) return '';
+        if (this.position === undefined || this.clock.nowMs() < this.progressDueMs) return undefined;
         return this.progress(Math.max(this.position, event.revision));
       case 'changes':
         return this.changes(event);
       case 'resync':
         this.position = undefined;
         this.resync = { revision: event.revision, reason: event.reason, isFirst: true };
-        return '';
+        return undefined;
       case 'entries':
         return this.entries(event);
       default:
@@ -55,41 +93,40 @@ export class EventEncoder {
     }
   }
 
-  /** The last event of a stream. */
-  error(error: KvorumError): string {
-    return this.format('error', problemOf(error), undefined);
-  }
-
-  private progress(revision: Revision): string {
+  private progress(revision: Revision): Format {
     this.position = revision;
     this.progressDueMs = this.clock.nowMs() + progressIntervalMs;
-    return this.format('progress', { revision }, revision);
+    return this.event('progress', revision, () => ({ revision }));
   }
 
-  private changes({ revision, more, changes }: EventOf<'changes'>): string {
-    const events = changes.map(({ key, value, createRevision, version, leaseId, previous }) => {
-      const record = { key, value, createRevision, modRevision: revision, version, leaseId };
-      const json = eventToJson(record, this.keysOnly);
-      if (previous !== undefined) json['previous'] = recordToJson(previous, this.keysOnly);
-      return json;
-    });
+  private changes({ revision, more, changes }: EventOf<'changes'>): Format {
     this.position = more ? undefined : revision;
-    return this.format('changes', { revision, events, more }, this.position);
+    return this.event('changes', this.position, () => {
+      const events = changes.map(({ key, value, createRevision, version, leaseId, previous }) => {
+        const record = { key, value, createRevision, modRevision: revision, version, leaseId };
+        const json = eventToJson(record, this.keysOnly);
+        if (previous !== undefined) json['previous'] = recordToJson(previous, this.keysOnly);
+        return json;
+      });
+      return { revision, events, more };
+    });
   }
 
-  private entries({ records, more }: EventOf<'entries'>): string {
-    const resync = defined(this.resync, 'the resync of a page of entries');
-    const { revision, reason, isFirst } = resync;
-    const events = records.map((record) => eventToJson(record, this.keysOnly));
-    resync.isFirst = false;
+  private entries({ records, more }: EventOf<'entries'>): Format {
+    const { revision, reason, isFirst } = defined(this.resync, 'the resync of a page of entries');
+    this.resync = more ? { revision, reason, isFirst: false } : undefined;
     if (!more) this.position = revision;
-    return this.format('resync', { revision, reason, isFirst, events, more }, this.position);
+    return this.event('resync', this.position, () => {
+      const events = records.map((record) => eventToJson(record, this.keysOnly));
+      return { revision, reason, isFirst, events, more };
+    });
   }
 
   /** JSON has no raw line breaks, so no key or value can end the event. */
-  private format(name: string, data: unknown, id: Revision | undefined): string {
+  private event(name: string, id: Revision | undefined, data: () => unknown): Format {
     const retry = this.isFirst ? `retry: ${retryMs}\n` : '';
     this.isFirst = false;
-    return `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data)}\n${retry}\n`;
+    return () =>
+      `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data())}\n${retry}\n`;
   }
 }

@@ -4,12 +4,16 @@
 
 import type { TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { KeySpan, Revision } from '../../kv/commands.js';
+import type { ChangeRecord, KeySpan, Revision } from '../../kv/commands.js';
 import { subMax } from '../../wire/limits.js';
 import type { WatchEvent, WatchHandle, WatchRequest } from '../backend.js';
 import type { Context } from './route.js';
 
-const creditBytes = 128 * 1_024;
+/** Small, so that the events of a slow reader wait in the node's watch buffers, which watchers share. */
+const creditBytes = 16_384;
+
+/** The events of one delivery, in an array that other watches may have received too. */
+export type Delivery = readonly WatchEvent[];
 
 /** A watch of all changes after `revision`, which ends with `COMPACTED` if they are gone. */
 export function changesAfter(ranges: readonly KeySpan[], revision: Revision): WatchRequest {
@@ -38,7 +42,7 @@ export class WatchQueue {
   private readonly handle: WatchHandle;
   private readonly onAbort = (): void =>
     this.end(new KvorumError('UNAVAILABLE', 'the node is stopping; resume on another node'));
-  private events: WatchEvent[] = [];
+  private deliveries: Delivery[] = [];
   private queuedBytes = 0;
   private takenBytes = 0;
   private error: KvorumError | undefined;
@@ -49,7 +53,7 @@ export class WatchQueue {
     this.context = context;
     this.handle = backend.watch(watch, call.principal, creditBytes, {
       events: (events, bytes) => {
-        for (const event of events) this.events.push(event);
+        this.deliveries.push(events);
         this.queuedBytes += bytes;
         this.wake?.();
       },
@@ -60,13 +64,18 @@ export class WatchQueue {
   }
 
   /** Waits for events. Returns none after `timeoutMs`. Throws once the watch has ended and all were taken. */
-  async next(timeoutMs?: number): Promise<readonly WatchEvent[]> {
+  async next(timeoutMs?: number): Promise<Delivery[]> {
     if (this.takenBytes > 0) this.handle.consumed(this.takenBytes);
-    if (this.events.length === 0 && this.error === undefined) await this.wait(timeoutMs);
-    const { events } = this;
-    [this.events, this.takenBytes, this.queuedBytes] = [[], this.queuedBytes, 0];
-    if (events.length === 0 && this.error !== undefined) throw this.error;
-    return events;
+    if (this.deliveries.length === 0 && this.error === undefined) await this.wait(timeoutMs);
+    const { deliveries } = this;
+    [this.deliveries, this.takenBytes, this.queuedBytes] = [[], this.queuedBytes, 0];
+    if (deliveries.length === 0 && this.error !== undefined) throw this.error;
+    return deliveries;
+  }
+
+  /** See `WatchHandle.syncedRevision`. It covers the events that `next` has returned. */
+  syncedRevision(): Revision | undefined {
+    return this.deliveries.length === 0 ? this.handle.syncedRevision() : undefined;
   }
 
   close(): void {
@@ -95,27 +104,45 @@ export class WatchQueue {
   }
 }
 
-/** `isChanged`: there is a change after `revision`. In any case there is none between the start and `revision`. */
 export interface Waited {
-  readonly isChanged: boolean;
+  /** The first changes of the watch, in whole revisions. Empty if there was none in time. */
+  readonly changes: readonly ChangeRecord[];
+  /** There is no other change up to this revision. */
   readonly revision: Revision;
+  /** Whether the node has no later revision, as far as the watch knows. */
+  readonly isSynced: boolean;
 }
 
-/** Waits for the first change of a watch, or until `untilMs` on the node's monotonic clock. */
-export async function awaitChange(context: Context, watch: WatchRequest, untilMs: number): Promise<Waited> {
+/**
+ * Waits for the first changes of a watch, or until `untilMs` on the node's monotonic clock. Their values are
+ * shared with other watches.
+ */
+export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<Waited> {
   const { clock } = context.backend.env;
-  const queue = new WatchQueue(context, { ...watch, keysOnly: true });
+  const queue = new WatchQueue(context, watch);
+  const changes: ChangeRecord[] = [];
   let { revision } = watch;
+  /** How many of `changes` belong to complete revisions. */
+  let count = 0;
   try {
-    while (clock.nowMs() < untilMs) {
-      for (const event of await queue.next(Math.ceil(untilMs - clock.nowMs()))) {
-        if (event.kind === 'changes') return { isChanged: true, revision: event.revision - 1 };
-        if (event.kind !== 'mark') continue;
-        if (event.state === 'stalled') throw stalledError();
-        revision = Math.max(revision, event.revision);
+    // A revision that has begun to arrive is awaited beyond the deadline, which large ones might never meet.
+    while (count === 0 && (changes.length > 0 || clock.nowMs() < untilMs)) {
+      const timeoutMs = changes.length > 0 ? undefined : Math.ceil(untilMs - clock.nowMs());
+      for (const event of (await queue.next(timeoutMs)).flat()) {
+        if (event.kind === 'mark' && event.state === 'stalled') throw stalledError();
+        if (event.kind === 'mark') revision = Math.max(revision, event.revision);
+        if (event.kind !== 'changes') continue;
+        for (const change of event.changes)
+          changes.push({ ...change, modRevision: event.revision, deleted: change.version === 0 });
+        if (!event.more) [count, revision] = [changes.length, event.revision];
       }
     }
-    return { isChanged: false, revision };
+    const synced = count === changes.length ? queue.syncedRevision() : undefined;
+    return {
+      changes: changes.slice(0, count),
+      revision: Math.max(revision, synced ?? 0),
+      isSynced: synced !== undefined,
+    };
   } finally {
     queue.close();
   }

@@ -5,6 +5,7 @@
 import { assertNever } from '../../base/assert.js';
 import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
+import { sharedBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type {
@@ -17,7 +18,7 @@ import type {
 import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { healthLevel } from '../../wire/clients/status.js';
 import { agreedProtocol, largeValuesProtocol, ownVersions } from '../../wire/versions.js';
-import { encodeServerMessages } from '../../wire/clients/response-codec.js';
+import { encodeServerMessages, encodeStreamDataPrefix } from '../../wire/clients/response-codec.js';
 import {
   errorResponse,
   isStorageFailure,
@@ -433,12 +434,24 @@ export class Clients {
    * Sends stream frames immediately. The link has space for them, and queued responses were flushed first.
    */
   send(client: Client, frames: readonly (StreamData | StreamEnd)[]): void {
-    if (client.isGone) return;
-    for (const message of encodeServerMessages(frames)) {
-      if (this.options.network.send(client.link, message)) continue;
-      this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
-      return;
+    if (client.isGone || this.sendStreamFrames(client.link, frames)) return;
+    this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
+  }
+
+  /** A large payload gets a message of its own, so that it is not copied for each client. */
+  private sendStreamFrames(link: LinkId, frames: readonly (StreamData | StreamEnd)[]): boolean {
+    const { network } = this.options;
+    const sendCopies = (some: typeof frames): boolean =>
+      encodeServerMessages(some).every((message) => network.send(link, message));
+    let start = 0;
+    for (const [at, frame] of frames.entries()) {
+      if (frame.kind !== 'streamData' || frame.payload.length < sharedBytesMin) continue;
+      if (network.sendParts === undefined) break;
+      if (!sendCopies(frames.slice(start, at))) return false;
+      if (!network.sendParts(link, [encodeStreamDataPrefix(frame), frame.payload])) return false;
+      start = at + 1;
     }
+    return sendCopies(start === 0 ? frames : frames.slice(start));
   }
 
   private flushOne(client: Client): void {

@@ -59,6 +59,8 @@ export interface StreamsOptions {
   readonly sliceMs: Millis;
   /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
+  /** Runs the callback in a later tick. */
+  defer(callback: () => void): void;
 }
 
 /** Byte budgets per tick: for all readers together, for one reader, and for one stream. */
@@ -135,6 +137,10 @@ export class Streams {
   /** Readers with ready streams, in round-robin order. */
   private queue: Reader[] = [];
   private openCount = 0;
+  /** What the flushes of one backlog have used of the tick's budget. */
+  private usedBytes = 0;
+  private usedMs = 0;
+  private isPaused = false;
 
   constructor(options: StreamsOptions) {
     this.options = options;
@@ -220,20 +226,39 @@ export class Streams {
     for (const stream of reader.streams.values()) this.forget(stream);
   }
 
-  /** Called at the end of a tick: serves readers in order until the tick's byte or time budget is spent. */
+  /** Called at the end of a tick, possibly several times. Does nothing once the tick's budget is spent. */
   flush(): void {
+    if (!this.isPaused) this.serveReaders();
+  }
+
+  /** Serves readers in order, each once, until the tick's byte or time budget is spent. */
+  serveReaders(): void {
     if (this.queue.length === 0) return;
-    const startedMs = this.options.clock.nowMs();
+    const { clock } = this.options;
+    const startedMs = clock.nowMs() - this.usedMs;
     const readers = this.queue;
     this.queue = [];
     let served = 0;
-    for (let bytes = 0; served < readers.length && bytes < tickBytesMax; served++) {
+    for (; served < readers.length && this.usedBytes < tickBytesMax; served++) {
       if (served > 0 && this.isSliceOver(startedMs)) break;
-      bytes += this.serve(readers[served] as Reader, startedMs);
+      this.usedBytes += this.serve(readers[served] as Reader, startedMs);
     }
     // Readers that were not served go first in the next tick.
     if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
-    if (this.queue.length > 0) this.options.wake();
+    this.usedMs = clock.nowMs() - startedMs;
+    if (this.queue.length > 0 && this.usedBytes < tickBytesMax && !this.isSliceOver(startedMs))
+      return this.options.wake();
+    this.usedBytes = this.usedMs = 0;
+    if (this.queue.length > 0) this.pause();
+  }
+
+  /** A `wake` from within a flush is served in the same tick, so a backlog would block the event loop. */
+  private pause(): void {
+    this.isPaused = true;
+    this.options.defer(() => {
+      this.isPaused = false;
+      this.options.wake();
+    });
   }
 
   /**

@@ -13,7 +13,7 @@ import { subMax, type HistoryPosition } from '../../kv/records/schema.js';
 import type { RangePage, Revisions, StateMachine } from '../../kv/state-machine.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { NodeEvent } from '../events.js';
-import { payloadOf } from './event-batch.js';
+import { payloadOf, type BatchSource } from './event-batch.js';
 import type { Behind, Entries, Watcher } from './watcher.js';
 
 export interface WatchCatchUpOptions {
@@ -25,6 +25,9 @@ export interface WatchCatchUpOptions {
    * first listener is always served. Returns those skipped for lack of time.
    */
   deliver(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
+  readonly share: BatchSource['share'];
+  /** Whether there is memory to send another page. If not, `advance` is called later. */
+  mayRead(): boolean;
   /** Called when the watcher has received everything through `liveThrough`. */
   caughtUp(watcher: Watcher): void;
   readonly report: Report<NodeEvent>;
@@ -126,8 +129,10 @@ export class WatchCatchUp {
     this.advance();
   }
 
-  private advance(): void {
+  /** Starts reads for the queued watchers. */
+  advance(): void {
     while (this.running < runningMax && !this.isHalted) {
+      if (this.queueHead < this.queue.length && !this.options.mayRead()) return;
       const watcher = this.takeNext();
       if (watcher === undefined) return;
       watcher.isQueued = false;
@@ -216,7 +221,12 @@ export class WatchCatchUp {
     const next = watcher.group.ranges[rangeAt + 1];
     const last = records.at(-1);
     const isLast = !more && next === undefined;
-    watcher.put(payloadOf([{ kind: 'entries', records, more: !isLast }]), progress);
+    // A page holds every key from its first to its last, so these and the revision identify it.
+    const name = (): string =>
+      JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
+    const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    const payload = this.options.share(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
+    watcher.put(payload, progress);
     if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subMax } };
     else if (more && last !== undefined) watcher.progress = { ...progress, start: `${last.key}\x00` };
     else watcher.progress = { ...progress, rangeAt: rangeAt + 1, start: next?.start ?? '' };

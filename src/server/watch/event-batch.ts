@@ -34,6 +34,19 @@ function hasLargeValue(frame: WatchFrame): boolean {
   );
 }
 
+/** What batches need of the hub. */
+export interface BatchSource {
+  previousOf(version: Version): KeyRecord | undefined;
+  /** Returns a recent payload of this name, or else encodes the frames. `bytes` is about their size. */
+  share(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
+}
+
+/** Identifies changes as they are delivered: by the delivery options and their history positions. */
+export function nameChanges(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
+  const positions = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
+  return `${keysOnly} ${previous} ${positions.join()}`;
+}
+
 /** One payload, and the history position that a watcher has reached after receiving it. */
 export interface Part {
   readonly payload: Payload;
@@ -52,7 +65,7 @@ export class EventBatch {
   private readonly versions: readonly Version[];
   private readonly through: Revision;
   private readonly delivery: DeliveryOptions;
-  private readonly previousOf: (version: Version) => KeyRecord | undefined;
+  private readonly source: BatchSource;
   private readonly parts = new Map<number, Part>();
 
   /**
@@ -63,12 +76,12 @@ export class EventBatch {
     versions: readonly Version[],
     through: Revision,
     delivery: DeliveryOptions,
-    previousOf: (version: Version) => KeyRecord | undefined,
+    source: BatchSource,
   ) {
     this.versions = versions;
     this.through = through;
     this.delivery = delivery;
-    this.previousOf = previousOf;
+    this.source = source;
   }
 
   get length(): number {
@@ -99,30 +112,40 @@ export class EventBatch {
 
   private make(from: number): Part {
     const { versions } = this;
-    const frames: WatchFrame[] = [];
-    let changes: WatchedChange[] = [];
     let bytes = 0;
     let at = from;
-    while (at < versions.length) {
-      const version = versions[at] as Version;
-      bytes += this.bytesOf(version);
-      if (at > from && bytes > partBytesMax) break;
-      changes.push(this.changeOf(version));
-      at++;
-      const { modRevision: revision } = version;
-      if (versions[at]?.modRevision === revision) continue;
-      frames.push({ kind: 'changes', revision, more: false, changes });
-      changes = [];
+    for (; at < versions.length; at++) {
+      const withNext = bytes + this.bytesOf(versions[at] as Version);
+      if (at > from && withNext > partBytesMax) break;
+      bytes = withNext;
     }
     const { modRevision: revision, sub } = versions[at - 1] as Version;
-    if (changes.length > 0) frames.push({ kind: 'changes', revision, more: true, changes });
-    const isWhole = changes.length === 0;
+    const isWhole = versions[at]?.modRevision !== revision;
     const deliveredRevision = at === versions.length ? this.through : revision;
+    const name = (): string => `${isWhole} ${nameChanges(versions.slice(from, at), this.delivery)}`;
     return {
-      payload: payloadOf(frames),
+      payload: this.source.share(name, bytes, () => this.toFrames(from, at)),
       position: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
       next: at,
     };
+  }
+
+  private toFrames(from: number, to: number): WatchFrame[] {
+    const { versions } = this;
+    const frames: WatchFrame[] = [];
+    let changes: WatchedChange[] = [];
+    for (let at = from; at < to; at++) {
+      const version = versions[at] as Version;
+      const { modRevision: revision } = version;
+      changes.push(this.changeOf(version));
+      if (versions[at + 1]?.modRevision !== revision) {
+        frames.push({ kind: 'changes', revision, more: false, changes });
+        changes = [];
+      } else if (at + 1 === to) {
+        frames.push({ kind: 'changes', revision, more: true, changes });
+      }
+    }
+    return frames;
   }
 
   private bytesOf({ key, valueBytes, previousValueBytes }: Version): number {
@@ -136,7 +159,7 @@ export class EventBatch {
     const { keysOnly, previous: wantsPrevious } = this.delivery;
     const { key, createRevision, version, leaseId, sub } = change;
     const value = keysOnly ? noValue : change.value;
-    let previous = wantsPrevious ? this.previousOf(change) : undefined;
+    let previous = wantsPrevious ? this.source.previousOf(change) : undefined;
     if (keysOnly && previous !== undefined) previous = { ...previous, value: noValue };
     return { key, value, createRevision, version, leaseId, sub, previous };
   }

@@ -7,6 +7,7 @@
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { sharedBytesMin, SharedValues } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
 import { subMax } from '../../kv/records/schema.js';
 import type { Revisions, StateMachine } from '../../kv/state-machine.js';
@@ -15,7 +16,7 @@ import type { NodeEvent } from '../events.js';
 import type { Caller } from '../api/caller.js';
 import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
 import { WatcherGroups } from './watcher-groups.js';
-import { payloadOf, type EventBatch, type Payload } from './event-batch.js';
+import { payloadOf, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
 import {
   live,
@@ -44,6 +45,8 @@ export interface WatchHubOptions {
    * are dropped and later refilled from history.
    */
   readonly waitingBytesMax: number;
+  /** See `Network.reserve`. */
+  reserve(bytes: number): boolean;
   /** Random, so that clients cannot choose ranges that make the index slow. */
   readonly seed: number;
   /**
@@ -62,6 +65,10 @@ const haltMessage = 'the node is stopping or replacing its data; try another nod
  */
 const deliverySlices = 5;
 const deliveryBytesMax = 16 * 1_048_576;
+/** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
+const rememberedBytesMax = 16 * 1_048_576;
+/** The delay before a failed reservation is tried again. */
+const reserveRetryMs = 20;
 /** Each idle watcher gets a progress notification at this interval. */
 const progressIntervalMs = 2_000;
 /** Progress notifications are spread over this many batches per interval. */
@@ -72,6 +79,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly groups: WatcherGroups;
   private readonly watchers: Watcher[] = [];
   private readonly catchUp: WatchCatchUp;
+  private readonly remembered = new SharedValues<Payload>(rememberedBytesMax);
+  private readonly source: BatchSource;
+  /** The watchers whose next payload waits for a reservation, in order of arrival. */
+  private readonly unreserved = new Set<Watcher>();
+  private reserveTimer: TimerHandle | undefined;
   /** All synced watchers have received everything through this revision. */
   private liveThrough: Revision;
   private liveCount = 0;
@@ -92,7 +104,16 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.groups = new WatcherGroups(options.seed);
     this.liveThrough = options.stateMachine.revision;
     this.confirmedFromMs = options.clock.nowMs();
+    this.source = {
+      previousOf: (version) => options.stateMachine.previousOf(version),
+      share: (name, bytes, frames) =>
+        bytes < sharedBytesMin || this.watchers.length < 2
+          ? payloadOf(frames())
+          : this.remembered.obtain(name(), bytes, () => payloadOf(frames())),
+    };
     this.catchUp = new WatchCatchUp({
+      share: (name, bytes, frames) => this.source.share(name, bytes, frames),
+      mayRead: () => this.reserve(0),
       stateMachine: options.stateMachine,
       liveThrough: () => this.liveThrough,
       deliver: (found, listeners) => this.deliverToListeners(found, listeners),
@@ -137,7 +158,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   halt(): void {
     this.isHalted = true;
     this.catchUp.halt();
-    if (this.progressTimer !== undefined) this.options.timers.clear(this.progressTimer);
+    for (const timer of [this.progressTimer, this.reserveTimer])
+      if (timer !== undefined) this.options.timers.clear(timer);
     for (const { out } of [...this.watchers]) {
       out.end('UNAVAILABLE', haltMessage);
     }
@@ -198,7 +220,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
   private deliverToSynced(found: Revisions, before: Behind): void {
     const isSpent = this.deliveryBudget();
-    for (const [group, batch] of this.gather(found, undefined)) {
+    for (const [group, batch] of this.groups.gather(found, undefined, this.source)) {
       for (const watcher of group.watchers) {
         if (watcher.progress.kind !== 'live') continue;
         if (isSpent()) this.markUnsynced(watcher, before);
@@ -215,7 +237,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     const wanted = new Set<WatcherGroup>();
     for (const { group } of listeners) wanted.add(group);
     const [first] = listeners;
-    for (const [group, batch] of this.gather(found, wanted)) {
+    for (const [group, batch] of this.groups.gather(found, wanted, this.source)) {
       if (first?.group === group) this.deliver(first, batch, undefined);
       for (const watcher of group.watchers) {
         if (watcher === first || !listeners.has(watcher)) continue;
@@ -225,13 +247,6 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     }
     this.reclaim();
     return skipped;
-  }
-
-  private gather(
-    found: Revisions,
-    wanted: ReadonlySet<WatcherGroup> | undefined,
-  ): ReturnType<WatcherGroups['gather']> {
-    return this.groups.gather(found, wanted, (version) => this.options.stateMachine.previousOf(version));
   }
 
   /**
@@ -279,6 +294,28 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     if (watcher.isBlocked && watcher.hasCapacity) this.catchUp.resume(watcher);
   }
 
+  reserveFor(watcher: Watcher, { bytes }: Payload): boolean {
+    if (bytes.length < sharedBytesMin || this.reserve(bytes.length)) return true;
+    this.unreserved.add(watcher);
+    return false;
+  }
+
+  private reserve(bytes: number): boolean {
+    if (this.options.reserve(bytes)) return true;
+    if (!this.isHalted)
+      this.reserveTimer ??= this.options.timers.set(reserveRetryMs, () => this.retryReservations());
+    return false;
+  }
+
+  private retryReservations(): void {
+    this.reserveTimer = undefined;
+    if (!this.reserve(0)) return;
+    const waiting = [...this.unreserved];
+    this.unreserved.clear();
+    for (const { out } of waiting) out.wake();
+    this.catchUp.advance();
+  }
+
   closed(watcher: Watcher): void {
     const { listedAt } = watcher;
     if (watcher.progress.kind === 'live') this.liveCount--;
@@ -291,6 +328,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.listedAt = -1;
     watcher.cancelStart();
     this.groups.remove(watcher);
+    this.unreserved.delete(watcher);
+    if (this.watchers.length === 0) this.remembered.clear();
   }
 
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */

@@ -2,11 +2,10 @@
 // memory used by their ranges is bounded.
 
 import { KvorumError } from '../../base/errors.js';
-import type { KeyRecord } from '../../kv/commands.js';
 import type { Version } from '../../kv/records/schema.js';
 import type { Revisions } from '../../kv/state-machine.js';
 import type { WatchRequest } from '../../wire/clients/watches.js';
-import { EventBatch, type DeliveryOptions } from './event-batch.js';
+import { EventBatch, nameChanges, type BatchSource } from './event-batch.js';
 import { normalized, RangeIndex } from './range-index.js';
 import type { WatcherGroup, Watcher } from './watcher.js';
 
@@ -68,17 +67,17 @@ export class WatcherGroups {
   *gather(
     { versions, through }: Revisions,
     wanted: ReadonlySet<WatcherGroup> | undefined,
-    previousOf: (version: Version) => KeyRecord | undefined,
+    source: BatchSource,
   ): Generator<readonly [WatcherGroup, EventBatch]> {
     const shared = new Map<string, EventBatch>();
     for (const group of this.matchingGroups(versions, wanted)) {
       const { gathered } = group;
       group.gathered = [];
       if (gathered.length === 0) continue;
-      const name = gathered.length > sharedChangesMax ? undefined : nameOf(gathered, group);
+      const name = gathered.length > sharedChangesMax ? undefined : nameChanges(gathered, group);
       let batch = name === undefined ? undefined : shared.get(name);
       if (batch === undefined) {
-        batch = new EventBatch(gathered, through, group, previousOf);
+        batch = new EventBatch(gathered, through, group, source);
         if (name !== undefined) shared.set(name, batch);
       }
       yield [group, batch];
@@ -113,10 +112,4 @@ function isFor(group: WatcherGroup, version: Version): boolean {
 
 function isOfKind({ only }: WatcherGroup, { deleted }: Version): boolean {
   return only === 'all' || deleted === (only === 'deletes');
-}
-
-/** A key for sharing payloads: the delivery options and the history positions of the changes. */
-function nameOf(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
-  const positions = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
-  return `${keysOnly} ${previous} ${positions.join()}`;
 }

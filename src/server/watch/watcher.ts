@@ -59,6 +59,8 @@ export interface WatcherOwner {
   bufferedBytesChanged(bytes: number): void;
   /** The watcher's stream has asked for a payload. */
   onRead(watcher: Watcher): void;
+  /** Reserves memory to send a payload. After a failure, the watcher's stream is woken to try again. */
+  reserveFor(watcher: Watcher, payload: Payload): boolean;
   closed(watcher: Watcher): void;
   /** The revision through which synced watchers have received everything; `undefined` while the node is stalled. */
   readonly syncedThrough: Revision | undefined;
@@ -133,6 +135,8 @@ export class Watcher implements StreamSource {
     if (this.isProtocol3 && this.waiting[0]?.payload.hasLargeValue === true) {
       throw new KvorumError('TOO_LARGE', largeValueMessage);
     }
+    const first = this.waiting[0];
+    if (first !== undefined && !this.owner.reserveFor(this, first.payload)) return undefined;
     const next = this.waiting.shift();
     if (next !== undefined) this.release(next.payload);
     this.owner.onRead(this);

@@ -12,6 +12,7 @@ import {
   type ResponseOf,
 } from '../../../src/gateway/etcd/proto/methods.js';
 import type { Message, MessageInit, MessageName } from '../../../src/gateway/etcd/proto/schema.js';
+import { encodeShared } from '../../../src/gateway/etcd/proto/shared.js';
 import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
 import {
   EtcdCall,
@@ -118,6 +119,8 @@ export class TestStream<Name extends MethodName> {
   readonly call: EtcdCall;
   /** The responses that `take` has not returned yet. */
   readonly responses: Received<Name>[] = [];
+  /** The shared messages that were merged into responses. */
+  readonly shared = new Set<object>();
   /** Set when the call has ended. */
   status: string | undefined;
   private readonly cluster: TestCluster;
@@ -133,9 +136,11 @@ export class TestStream<Name extends MethodName> {
     this.out = {
       isWritable: true,
       endsWhenIdle: false,
-      send: (response) => {
-        if (!call.isCancelled)
-          this.responses.push(throughProtobuf(methods[name].response, response) as Received<Name>);
+      send: (response, shared = []) => {
+        if (call.isCancelled) return;
+        for (const message of shared) this.shared.add(message);
+        const bytes = Buffer.concat(encodeShared(methods[name].response, response, shared));
+        this.responses.push(decodeMessage(methods[name].response, bytes, Infinity) as Received<Name>);
       },
       drained: () =>
         this.out.isWritable ? Promise.resolve() : new Promise((resolve) => this.waiters.push(resolve)),

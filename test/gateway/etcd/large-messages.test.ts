@@ -13,6 +13,7 @@ import {
 } from '../../../src/gateway/etcd/proto/slices.js';
 import type { EtcdCall, EtcdServer } from '../../../src/gateway/etcd/service.js';
 import { systemClock, systemEntropy, systemTimers } from '../../../src/server/platform.js';
+import { contentToText } from '../http/formats.js';
 import { PerTickCounter } from './per-tick-counter.js';
 
 const records = (length: number, value = Buffer.from('v')): MessageInit<'KeyValue'>[] =>
@@ -73,7 +74,7 @@ test('the JSON gateway formats a large response over many event-loop ticks', asy
   });
   const { body = '' } = await gateway.handle(requestOf('/v3/kv/range', {}));
   expect(counter.highest).toBeLessThanOrEqual(1_000);
-  expect(Buffer.from(body).toString()).toBe(JSON.stringify({ kvs: kvs.map(() => ({ version: '1' })) }));
+  expect(contentToText(body)).toBe(JSON.stringify({ kvs: kvs.map(() => ({ version: '1' })) }));
 });
 
 test('the JSON gateway does not parse large bodies that arrive together in one tick', async () => {

@@ -146,6 +146,35 @@ describe('events', () => {
     expect(stream.call.heldBytes).toBe(0);
   });
 
+  test('the watches of a stream that is not read get nothing, and then share their events', async () => {
+    const stream = watch(...Array.from({ length: 20 }, () => ({ key: 'many' })));
+    await stream.take(20);
+    stream.setWritable(false);
+    await leader.put('many', Buffer.alloc(100_000));
+    await expectSilence(stream);
+    stream.setWritable(true);
+    expect(new Set((await takeEvents(stream, 20)).map(({ watch_id }) => watch_id)).size).toBe(20);
+    expect(stream.shared.size).toBe(1);
+  });
+
+  test('a stream that stops reading within a large revision does not hold up other streams', async () => {
+    const all = { key: 'held/', range_end: 'held0' };
+    const stalled = watch(all);
+    const other = node.open('Watch.Watch').send({ create_request: all });
+    streams.push(other);
+    await Promise.all([stalled.take(1), other.take(1)]);
+    // It stops once it has the permit to assemble, which it takes with the first part.
+    let heldBytes = 0;
+    Object.defineProperty(stalled.call, 'heldBytes', {
+      get: () => heldBytes,
+      set: (bytes: number) => {
+        if ((heldBytes = bytes) > 0) queueMicrotask(() => stalled.setWritable(false));
+      },
+    });
+    await putAll('held', 6, 200_000);
+    expect(eventsOf(await takeEvents(other, 6)).length).toBe(6);
+  });
+
   test('a stream that is not read gets no more than its credit, and later everything once and in order', async () => {
     const stream = watch({ key: 'slow' });
     await stream.take(1);

@@ -7,7 +7,7 @@ import { createHttpApi, type HttpApi } from '../../../src/gateway/http/api.js';
 import type { HttpConfig } from '../../../src/server/config/http.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { backendOf, followerOf } from '../backends.js';
-import { parseEvents, type Json, type ServerEvent } from './formats.js';
+import { contentToText, parseEvents, type Json, type ServerEvent } from './formats.js';
 
 export interface Options extends Partial<
   Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit' | 'remote'>
@@ -106,7 +106,7 @@ export class HttpCaller {
       body: (bytesMax) =>
         body.length > bytesMax ? Promise.reject(new KvorumError('TOO_LARGE', 'body')) : Promise.resolve(body),
     });
-    const text = Buffer.from(response.body ?? '').toString();
+    const text = contentToText(response.body);
     const isJson = response.headers['content-type']?.endsWith('json') === true;
     return { ...response, text, json: (isJson ? JSON.parse(text) : undefined) as Json };
   }
@@ -121,7 +121,7 @@ export class HttpCaller {
     if (parts === undefined) throw new Error(`the watch did not start: ${text}`);
     const stream: Stream = { events: [], hasEnded: false, close: () => controller.abort() };
     const read = async (): Promise<void> => {
-      for await (const part of parts) stream.events.push(...parseEvents(String(part)));
+      for await (const part of parts) stream.events.push(...parseEvents(contentToText(part)));
       stream.hasEnded = true;
     };
     void read();

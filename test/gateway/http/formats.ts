@@ -1,5 +1,15 @@
 // The JSON, the server-sent events and the percent-encoding of the HTTP API, as tests read and write them.
 
+import type { ApiContent } from '../../../src/base/http.js';
+
+export function contentToBytes(content: ApiContent = ''): Buffer {
+  return typeof content === 'string' ? Buffer.from(content) : Buffer.concat([content].flat());
+}
+
+export function contentToText(content: ApiContent = ''): string {
+  return contentToBytes(content).toString();
+}
+
 export interface EntryJson {
   readonly key?: string;
   readonly keyBase64?: string;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { iterations } from '../../iterations.js';
 import { followerOf } from '../backends.js';
 import { HttpCaller, isolate } from './caller.js';
-import { percentEncode, type EntryJson } from './formats.js';
+import { contentToBytes, percentEncode, type EntryJson } from './formats.js';
 
 let http: HttpCaller;
 beforeAll(async () => void (http = await HttpCaller.start()));
@@ -104,7 +104,7 @@ describe('a key', () => {
       const encoded = percentEncode(key);
       await http.put(`/kv?key=${encoded}`, value);
       expect(Buffer.from((await kv.get(key))?.value ?? [])).toEqual(value);
-      expect(Buffer.from((await http.get(`/kv?key=${encoded}`)).body ?? '')).toEqual(value);
+      expect(contentToBytes((await http.get(`/kv?key=${encoded}`)).body)).toEqual(value);
       const [entry] = (await http.get(`/range?start=${encoded}&limit=1`)).json.entries;
       expect([decoded(entry, 'key'), decoded(entry, 'value')]).toEqual([key, value]);
       expect((await http.send('DELETE', `/kv?key=${encoded}`)).json).toMatchObject({ deleted: 1 });

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { followerOf } from '../backends.js';
 import { HttpCaller, isolate } from './caller.js';
-import { parseEvents, type ServerEvent } from './formats.js';
+import { contentToText, parseEvents, type ServerEvent } from './formats.js';
 
 let http: HttpCaller;
 beforeEach(async () => void (http = await HttpCaller.start()));
@@ -88,6 +88,19 @@ describe('server-sent events', () => {
     expect((await http.get('/watch?key=a', { node })).status).toBe(503);
   });
 
+  test('of one change are encoded once for all streams', async () => {
+    const streams = [await http.get('/watch?prefix=a/'), await http.get('/watch?key=a/1')];
+    const buffers: unknown[] = [];
+    const read = async ({ stream }: (typeof streams)[number]): Promise<void> => {
+      for await (const part of stream ?? [])
+        buffers.push(...[part].flat().filter(({ length }) => length > large.length));
+    };
+    for (const stream of streams) void read(stream);
+    await put('a/1', large);
+    await http.until(() => buffers.length === 2);
+    expect(buffers[0]).toBe(buffers[1]);
+  });
+
   test('are taken from the node only as they are read', async () => {
     const { stream } = await http.get('/watch?prefix=a/');
     for (let at = 0; at < 8; at++) await put(`a/${at}`, large);
@@ -95,8 +108,8 @@ describe('server-sent events', () => {
     const ids: unknown[] = [];
     const read = async (): Promise<void> => {
       for await (const part of stream ?? []) {
-        sizes.push(part.length);
-        ids.push(...parseEvents(String(part)).map(({ id }) => Number(id)));
+        sizes.push(contentToText(part).length);
+        ids.push(...parseEvents(contentToText(part)).map(({ id }) => Number(id)));
       }
     };
     void read();
@@ -143,6 +156,22 @@ describe('long polling', () => {
       more: false,
     });
     expect(http.cluster.now - startedMs).toBeGreaterThanOrEqual(5_000);
+  });
+
+  test('returns a large revision that it waited for whole, and encodes it once for all callers', async () => {
+    await put('a/0');
+    const pending = [1, 5].map((limit) =>
+      http.begin('GET', `/changes?prefix=a/&waitMs=50000&limit=${limit}`),
+    );
+    await http.cluster.advance(1_000);
+    await putAll(['a/1', 'a/2', 'a/3'], large);
+    const buffers = new Set<unknown>();
+    for (const one of pending) {
+      const { json, body } = await http.settle(one);
+      expect([json.events.map(({ key }) => key), json.position]).toEqual([['a/1', 'a/2', 'a/3'], 2]);
+      buffers.add([body].flat()[1]);
+    }
+    expect(buffers.size).toBe(1);
   });
 
   test('gets 410 after compaction', async () => {

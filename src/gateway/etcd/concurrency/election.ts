@@ -1,6 +1,7 @@
 // etcd's Election service. The candidates form a wait queue (see `queue.ts`). The one with the oldest key is
 // the leader, and that key's value is what it proclaims.
 
+import { copyBytes } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import {
   kvLimits,
@@ -9,6 +10,7 @@ import {
   type Revision,
   type TransactionStep,
 } from '../../../kv/commands.js';
+import { SharedReads } from '../../shared-reads.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { keyValueOf } from '../kv/keys.js';
@@ -101,7 +103,7 @@ async function observe(
   for (let { leader, revision } = await readElection(context, call, span); !call.isCancelled;) {
     if (leader !== undefined && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
-      out.send({ header: context.header(revision), kv: keyValueOf(leader) });
+      out.send({ header: context.header(revision) }, [shareLeader(context, leader)]);
       await out.drained();
     }
     const ranges = [leader === undefined ? span : keySpanOf(leader.key)];
@@ -112,6 +114,15 @@ async function observe(
         : await readChanged(new View(context, call, changedAt), span, leader);
     ({ leader, revision } = next ?? (await readElection(context, call, span)));
   }
+}
+
+const sharedLeaders = new SharedReads<ResponseOf<'Election.Observe'>>();
+
+function shareLeader({ backend }: EtcdContext, leader: KeyRecord): ResponseOf<'Election.Observe'> {
+  // A copy, so that a remembered value does not retain the memory of its whole page.
+  return sharedLeaders.obtain(backend, [leader], () => ({
+    kv: keyValueOf({ ...leader, value: copyBytes(leader.value) }),
+  }));
 }
 
 /** The election at the view's revision, or `undefined` if that has been compacted. */

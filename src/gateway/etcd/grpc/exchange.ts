@@ -4,9 +4,12 @@
 // themselves and a write would be applied twice.
 
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import type { SharedPart } from '../../../transport/buffer-budget.js';
+import { SendQueue } from '../../../transport/send-queue.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { encodeShared } from '../proto/shared.js';
 import { byteLengthOf, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import {
@@ -27,6 +30,21 @@ const responseOptions = { endStream: false, waitForTrailers: true, sendDate: fal
 const okTrailers = { 'grpc-status': '0' } as const;
 /** A stream with more unsent bytes is not writable. */
 const unsentBytesMax = 262_144;
+
+/**
+ * Shared bytes are given to `node:http2` in slices, because it copies those of all streams of a connection at
+ * once. The slices are smaller on a connection with many calls.
+ */
+const sliceBytesMax = 65_536;
+const sliceBytesMin = 8_192;
+const connectionSliceBytes = 4 * 1_048_576;
+
+/** The calls of one connection. */
+export interface ConnectionCalls {
+  count(): number;
+  /** Called when a call's stream has closed and its method's work has ended. */
+  onDone(exchange: GrpcExchange): void;
+}
 
 const notOneRequest = new EtcdError(
   grpcCodes.INTERNAL,
@@ -58,12 +76,14 @@ export class GrpcExchange implements ResponseStream<Response> {
   private readonly stream: ServerHttp2Stream;
   private readonly name: MethodName;
   private readonly server: EtcdServer;
-  private readonly onDone: (exchange: GrpcExchange) => void;
+  private readonly calls: ConnectionCalls;
   private readonly reader = new FrameReader(requestBytesMax);
   /** The requests of a streaming method. */
   private readonly requests: RequestQueue<Request> | undefined;
   /** The request of a unary method. */
   private request: Buffer | undefined;
+  /** Set once a response has had shared parts. */
+  private queue: SendQueue | undefined;
   private requestCount = 0;
   private trailers: OutgoingHttpHeaders = okTrailers;
   private drainWaiters: (() => void)[] = [];
@@ -72,19 +92,18 @@ export class GrpcExchange implements ResponseStream<Response> {
   private isClosed = false;
   private isWithinMessage = false;
 
-  /** `onDone` is called when the stream has closed and the method's work has ended. */
   constructor(
     stream: ServerHttp2Stream,
     name: MethodName,
     call: EtcdCall,
     server: EtcdServer,
-    onDone: (exchange: GrpcExchange) => void,
+    calls: ConnectionCalls,
   ) {
     this.stream = stream;
     this.name = name;
     this.call = call;
     this.server = server;
-    this.onDone = onDone;
+    this.calls = calls;
     stream.on('data', (chunk: Buffer) => this.receive(chunk));
     stream.on('end', () => this.receiveEnd());
     stream.on('close', () => this.closed());
@@ -97,21 +116,34 @@ export class GrpcExchange implements ResponseStream<Response> {
 
   get heldBytes(): number {
     const input = this.reader.heldBytes + (this.request?.length ?? this.requests?.heldBytes ?? 0);
-    const buffered = this.isClosed ? 0 : this.stream.readableLength + this.stream.writableLength;
+    const { readableLength, writableLength } = this.stream;
+    const buffered = this.isClosed
+      ? 0
+      : readableLength + (this.queue?.heldBytes(writableLength) ?? writableLength);
     return input + buffered + this.call.heldBytes;
   }
 
-  get isWritable(): boolean {
-    return this.stream.writableLength < unsentBytesMax;
+  get sharedParts(): readonly SharedPart[] {
+    return this.queue?.sharedParts ?? [];
   }
 
-  send(response: Response): void {
-    if (!this.isOver) this.write(encodeFrame(methods[this.name].response, response));
+  get isWritable(): boolean {
+    return this.isOver || this.stream.writableLength + (this.queue?.waitingBytes ?? 0) < unsentBytesMax;
+  }
+
+  send(response: Response, shared: readonly Response[] = []): void {
+    if (this.isOver) return;
+    const name = methods[this.name].response;
+    if (shared.length === 0) return this.write(encodeFrame(name, response));
+    const parts = encodeShared(name, response, shared);
+    this.respond();
+    this.queue ??= this.createQueue();
+    this.queue.sendParts([framePrefix(byteLengthOf(parts)), ...parts]);
   }
 
   drained(): Promise<void> {
-    if (this.isOver || this.isWritable) return Promise.resolve();
-    if (this.drainWaiters.length === 0) this.stream.once('drain', () => this.wakeWriters());
+    if (this.isWritable) return Promise.resolve();
+    if (this.stream.listenerCount('drain') === 0) this.stream.on('drain', () => this.wakeWriters());
     return new Promise((resolve) => this.drainWaiters.push(resolve));
   }
 
@@ -126,7 +158,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     if (this.isWithinMessage) return void stream.destroy(error);
     if (error !== undefined) this.trailers = trailersOf(error);
     this.respond();
-    stream.end();
+    if (this.queue?.isEmpty !== false) stream.end();
   }
 
   private get isOver(): boolean {
@@ -197,12 +229,26 @@ export class GrpcExchange implements ResponseStream<Response> {
     this.isWorking = false;
     this.call.heldBytes = 0;
     this.end(status);
-    if (this.isClosed) this.onDone(this);
+    if (this.isClosed) this.calls.onDone(this);
   }
 
   private write(bytes: Uint8Array): void {
     this.respond();
-    this.stream.write(bytes);
+    if (this.queue === undefined) this.stream.write(bytes);
+    else this.queue.send(bytes);
+  }
+
+  private createQueue(): SendQueue {
+    const { stream } = this;
+    return new SendQueue({
+      write: (chunk, _isLast, done) => void stream.write(chunk, done),
+      sliceBytes: () =>
+        Math.max(
+          sliceBytesMin,
+          Math.min(sliceBytesMax, Math.floor(connectionSliceBytes / this.calls.count())),
+        ),
+      emptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
+    });
   }
 
   private respond(): void {
@@ -223,12 +269,13 @@ export class GrpcExchange implements ResponseStream<Response> {
   }
 
   private wakeWriters(): void {
-    for (const wake of this.drainWaiters.splice(0)) wake();
+    if (this.isWritable) for (const wake of this.drainWaiters.splice(0)) wake();
   }
 
   private closed(): void {
     this.isClosed = true;
+    this.queue?.clear();
     this.cancel();
-    if (!this.isWorking) this.onDone(this);
+    if (!this.isWorking) this.calls.onDone(this);
   }
 }

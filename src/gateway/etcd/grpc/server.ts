@@ -26,8 +26,6 @@ import { compressionUnsupported, parseTimeout } from './framing.js';
 export interface GrpcServerOptions {
   readonly server: EtcdServer;
   readonly clock: Clock;
-  /** The node's `limits.bufferedBytesMax`, which one connection may not exceed either. */
-  readonly bufferedBytesMax: number;
   /** Overrides for tests. */
   readonly limits?: Partial<typeof grpcLimits>;
 }
@@ -44,6 +42,13 @@ export const grpcLimits = {
   connectionWindowBytes: 4 * mebibyte,
   deadlineCheckMs: 100,
 };
+
+/**
+ * The largest `maxSessionMemory`, in MB. `node:http2` never stops counting the unsent bytes of a reset stream
+ * towards that limit, so any real value would end up rejecting every call of a connection. The limits above
+ * and the node's buffer budget bound a connection's memory instead.
+ */
+const sessionMemoryUnlimited = 2 ** 32 - 1;
 
 const methodsByPath = new Map(methodNames.map((name) => [grpcPathOf(name), name]));
 
@@ -77,7 +82,7 @@ export class GrpcServer {
         maxHeaderListSize: headerBytesMax,
         initialWindowSize: streamWindowBytes,
       },
-      maxSessionMemory: Math.ceil(options.bufferedBytesMax / mebibyte),
+      maxSessionMemory: sessionMemoryUnlimited,
       streamResetBurst: 16 * streamsMax,
       streamResetRate: streamsMax,
     };
@@ -109,6 +114,7 @@ export class GrpcServer {
       for (const exchange of client.exchanges) bytes += exchange.heldBytes;
       return bytes;
     };
+    connection.listSharedParts = () => [...client.exchanges].flatMap(({ sharedParts }) => sharedParts);
     const prefaceTimer = setTimeout(() => connection.drop(), this.limits.prefaceTimeoutMs);
     session.once('remoteSettings', () => {
       if (session.destroyed) return;
@@ -170,9 +176,12 @@ export class GrpcServer {
       deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
       acceptsParts: true,
     });
-    const exchange = new GrpcExchange(stream, name, call, this.options.server, (done) => {
-      if (exchanges.delete(done)) this.callCount--;
-      this.withDeadline.delete(done);
+    const exchange = new GrpcExchange(stream, name, call, this.options.server, {
+      count: () => exchanges.size,
+      onDone: (done) => {
+        if (exchanges.delete(done)) this.callCount--;
+        this.withDeadline.delete(done);
+      },
     });
     this.callCount++;
     exchanges.add(exchange);

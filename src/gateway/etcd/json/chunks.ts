@@ -1,24 +1,31 @@
 // The response of a streaming call to the JSON gateway, between the handler that sends messages and the
 // connection that takes them as it can. Each chunk is one message, because etcd3gw parses chunk by chunk.
 
+import { byteLengthOf } from '../proto/slices.js';
 import type { ResponseStream } from '../service.js';
 
 const unsentBytesMax = 262_144;
+const resultStart = Buffer.from('{"result":');
+const resultEnd = Buffer.from('}\n');
 
-export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIterable<Uint8Array> {
+/** The buffers of one message. */
+type Chunk = readonly Uint8Array[];
+type Format<Response> = (response: Response, shared: readonly Response[]) => Chunk;
+
+export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIterable<Chunk> {
   /**
    * End the response when its last watch is cancelled. Patroni ignores `canceled`, and would keep a stale
    * cache if the response stayed open.
    */
   readonly endsWhenIdle = true;
-  private readonly format: (response: Response) => unknown;
-  private chunks: Buffer[] = [];
+  private readonly format: Format<Response>;
+  private chunks: Chunk[] = [];
   private unsentBytes = 0;
   private isEnded = false;
   private wakeReader: (() => void) | undefined;
   private readonly drainWaiters: (() => void)[] = [];
 
-  constructor(format: (response: Response) => unknown) {
+  constructor(format: Format<Response>) {
     this.format = format;
   }
 
@@ -27,21 +34,21 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
   }
 
   get isWritable(): boolean {
-    return this.unsentBytes < unsentBytesMax;
+    return this.isEnded || this.unsentBytes < unsentBytesMax;
   }
 
-  send(response: Response): void {
-    if (!this.isEnded) this.push(this.format(response));
+  send(response: Response, shared: readonly Response[] = []): void {
+    if (!this.isEnded) this.push([resultStart, ...this.format(response, shared), resultEnd]);
   }
 
   drained(): Promise<void> {
-    if (this.isEnded || this.isWritable) return Promise.resolve();
+    if (this.isWritable) return Promise.resolve();
     return new Promise((resolve) => this.drainWaiters.push(resolve));
   }
 
   /** Ends the stream after its unsent chunks, and after `last` if it is given. */
   end(last?: unknown): void {
-    if (last !== undefined && !this.isEnded) this.push(last);
+    if (last !== undefined && !this.isEnded) this.push([Buffer.from(`${JSON.stringify(last)}\n`)]);
     this.isEnded = true;
     this.wakeReader?.();
     this.wakeWriters();
@@ -53,23 +60,22 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
     return new Promise((resolve) => (this.wakeReader = resolve));
   }
 
-  async *[Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
+  async *[Symbol.asyncIterator](): AsyncIterator<Chunk> {
     while (this.chunks.length > 0 || !this.isEnded) {
       await this.readable();
       const { chunks } = this;
       this.chunks = [];
       for (const chunk of chunks) {
         yield chunk;
-        this.unsentBytes -= chunk.length;
+        this.unsentBytes -= byteLengthOf(chunk);
       }
       if (this.isWritable) this.wakeWriters();
     }
   }
 
-  private push(json: unknown): void {
-    const chunk = Buffer.from(`${JSON.stringify(json)}\n`);
+  private push(chunk: Chunk): void {
     this.chunks.push(chunk);
-    this.unsentBytes += chunk.length;
+    this.unsentBytes += byteLengthOf(chunk);
     this.wakeReader?.();
   }
 

@@ -12,6 +12,7 @@ import { parseTimeout } from '../grpc/framing.js';
 import { encodeMessage } from '../proto/binary.js';
 import { fromJson, toJson } from '../proto/json.js';
 import { methodNames, methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { stringifyShared } from '../proto/shared.js';
 import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { EtcdCall, PartedResponse, requestBytesMax, type EtcdServer } from '../service.js';
@@ -126,7 +127,9 @@ export class JsonGateway {
     for (const message of messages) requests.push(message);
     if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
     requests.end();
-    const out = new ChunkStream((message: ResponseOf<MethodName>) => ({ result: toJson(response, message) }));
+    const out = new ChunkStream<ResponseOf<MethodName>>((own, shared) =>
+      stringifyShared(response, own, shared),
+    );
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
       const http_code = httpStatusOf(code);

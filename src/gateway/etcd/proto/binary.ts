@@ -25,9 +25,6 @@ const int64Max = 2n ** 63n - 1n;
 const uint64Max = 2n ** 64n - 1n;
 let sharedWriter: BinaryWriter | undefined;
 
-/** Events are encoded once for all watchers that receive the same object. */
-const encodedEvents = new WeakMap<object, Uint8Array>();
-
 /** Encodes a message after `prefix`, which lets the caller add framing without another copy. */
 export function encodeMessage<Name extends MessageName>(
   name: Name,
@@ -41,11 +38,6 @@ export function encodeMessage<Name extends MessageName>(
   const bytes = writer.finish();
   if (bytes.length <= retainedBytesMax) sharedWriter = writer;
   return bytes;
-}
-
-/** Marks an event that several watchers will receive. It must not be changed afterwards. */
-export function shareEvent(event: MessageInit<'Event'>): void {
-  if (!encodedEvents.has(event)) encodedEvents.set(event, encodeMessage('Event', event));
 }
 
 function writeFields(writer: BinaryWriter, schema: Schema, message: Readonly<AnyMessage>): void {
@@ -82,12 +74,9 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
       return writer.bytes(value as Uint8Array);
     case 'key':
       return writer.bytes(fromByteString(value as string));
-    case 'message': {
-      const encoded = type.name === 'Event' ? encodedEvents.get(value as object) : undefined;
-      if (encoded !== undefined) return writer.bytes(encoded);
+    case 'message':
       writeFields(writer.fork(), schemaOf(type.name), value as AnyMessage);
       return writer.join();
-    }
     default:
       return assertNever(type);
   }

@@ -2,7 +2,10 @@
 // can send it. To bound that memory, only the watch that holds the node's one permit may do so. Other watches
 // that need the permit get no more events until it is released.
 
+import type { WatchOutlet } from '../../backend.js';
+
 export interface Assembler {
+  readonly outlet: WatchOutlet;
   /** Called when the permit has become free. */
   returnCredit(): void;
 }
@@ -13,6 +16,10 @@ export class AssemblyPermit {
 
   isHeldBy(assembler: Assembler): boolean {
     return this.holder === assembler;
+  }
+
+  isHeldAt(outlet: WatchOutlet): boolean {
+    return this.holder?.outlet === outlet;
   }
 
   /** Takes the permit, or else joins the wait queue and returns false. */

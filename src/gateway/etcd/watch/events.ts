@@ -1,64 +1,77 @@
-// Converts the changes of a watch to etcd's events, and cuts large responses into fragments.
+// Converts the changes of a watch to etcd's events, once for all watches that receive them, and cuts large
+// responses into fragments.
 
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchedChange } from '../../../wire/clients/watches.js';
+import type { WatchEvent } from '../../backend.js';
 import { keyValueOf } from '../kv/keys.js';
-import { shareEvent } from '../proto/binary.js';
 import type { MessageInit } from '../proto/schema.js';
 import { requestBytesMax } from '../service.js';
 
-export type Event = MessageInit<'Event'>;
+type Event = MessageInit<'Event'>;
 
-/** Watches of the same keys receive the same change objects, and so share one event and its encoding. */
-const events = new WeakMap<WatchedChange, Event>();
+/** Consecutive events. Watches share a run, and so its encoding. */
+export interface EventRun {
+  readonly message: { readonly events: Event[] };
+  /** An upper bound of the encoded size. */
+  bytes: number;
+  /** The revision of the last event. */
+  revision: Revision;
+  /** The last revision continues in the next run. */
+  readonly more: boolean;
+  /** The number of watches that hold the run until its revision is complete. */
+  holders: number;
+}
 
-export function eventOf(change: WatchedChange, revision: Revision): Event {
-  let event = events.get(change);
-  if (event !== undefined) {
-    shareEvent(event);
-    return event;
+const runsByFrames = new WeakMap<readonly WatchEvent[], readonly EventRun[]>();
+
+/** The changes among the frames: a run that ends with a revision, a run that does not, or both. */
+export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] {
+  const known = runsByFrames.get(frames);
+  if (known !== undefined) return known;
+  const runs: EventRun[] = [];
+  for (const frame of frames) {
+    if (frame.kind !== 'changes') continue;
+    const { revision, more } = frame;
+    let run = runs.at(-1);
+    if (run?.more !== more)
+      runs.push((run = { message: { events: [] }, bytes: 0, revision, more, holders: 0 }));
+    run.revision = revision;
+    for (const change of frame.changes) {
+      run.message.events.push(toEvent(change, revision));
+      run.bytes += boundBytes(change) + (change.previous === undefined ? 0 : boundBytes(change.previous));
+    }
   }
+  runsByFrames.set(frames, runs);
+  return runs;
+}
+
+function toEvent(change: WatchedChange, revision: Revision): Event {
   const { key, value, createRevision, version, leaseId, previous } = change;
   const prev_kv = previous === undefined ? undefined : keyValueOf(previous);
-  event =
-    version === 0
-      ? { type: 'DELETE', kv: { key, mod_revision: revision }, prev_kv }
-      : {
-          kv: {
-            key,
-            create_revision: createRevision,
-            mod_revision: revision,
-            version,
-            value,
-            lease: leaseId,
-          },
-          prev_kv,
-        };
-  events.set(change, event);
-  return event;
+  if (version === 0) return { type: 'DELETE', kv: { key, mod_revision: revision }, prev_kv };
+  return {
+    kv: { key, create_revision: createRevision, mod_revision: revision, version, value, lease: leaseId },
+    prev_kv,
+  };
 }
 
-/** An upper bound of the event's encoded size. */
-export function eventBytesOf({ kv, prev_kv }: Event): number {
-  let bytes = 0;
-  for (const one of [kv, prev_kv])
-    if (one !== undefined) bytes += (one.key?.length ?? 0) + (one.value?.length ?? 0) + 64;
-  return bytes;
+function boundBytes({ key, value }: Pick<WatchedChange, 'key' | 'value'>): number {
+  return key.length + value.length + 64;
 }
 
-/** Each fragment has at most 1.5 MiB, or one larger event. */
-export function fragmentsOf(all: readonly Event[]): Event[][] {
-  const fragments: Event[][] = [];
-  let fragment: Event[] = [];
+/** Each fragment has at most 1.5 MiB, or one larger event. A run of several events is far smaller. */
+export function fragmentsOf(runs: readonly EventRun[]): EventRun[][] {
+  const fragments: EventRun[][] = [];
+  let fragment: EventRun[] = [];
   let bytes = Infinity;
-  for (const event of all) {
-    const size = eventBytesOf(event);
-    if (bytes + size > requestBytesMax) {
+  for (const run of runs) {
+    if (bytes + run.bytes > requestBytesMax) {
       fragments.push((fragment = []));
       bytes = 0;
     }
-    fragment.push(event);
-    bytes += size;
+    fragment.push(run);
+    bytes += run.bytes;
   }
   return fragments;
 }

@@ -3,6 +3,7 @@
 
 import type { TimerHandle } from '../../../base/env.js';
 import type { Revision } from '../../../kv/commands.js';
+import type { WatchOutlet } from '../../backend.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { spanOf } from '../kv/keys.js';
@@ -31,7 +32,8 @@ export function watchService(context: EtcdContext): Handlers {
   };
 }
 
-class WatchStream implements WatcherOwner {
+class WatchStream implements WatcherOwner, WatchOutlet {
+  readonly outlet: WatchOutlet = this;
   readonly context: EtcdContext;
   readonly permit: AssemblyPermit;
   readonly call: EtcdCall;
@@ -68,6 +70,15 @@ class WatchStream implements WatcherOwner {
       this.call.signal.addEventListener('abort', () => this.end());
       this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
     });
+  }
+
+  /** The holder of the permit must complete its revision, or a stalled stream would block other streams. */
+  get isWritable(): boolean {
+    return this.out.isWritable || this.permit.isHeldAt(this);
+  }
+
+  drained(): Promise<void> {
+    return this.out.drained();
   }
 
   fail(error: EtcdError): void {

@@ -5,14 +5,14 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { subMax } from '../../../kv/records/schema.js';
-import type { WatchEvent, WatchHandle, WatchReader } from '../../backend.js';
+import type { WatchEvent, WatchHandle, WatchOutlet, WatchReader } from '../../backend.js';
 import { hasLostToken } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import type { Assembler, AssemblyPermit } from './assembly-permit.js';
-import { eventBytesOf, eventOf, fragmentsOf, type Event } from './events.js';
+import { fragmentsOf, toEventRuns, type EventRun } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;
 
@@ -21,6 +21,7 @@ export interface WatcherOwner {
   readonly context: EtcdContext;
   readonly call: EtcdCall;
   readonly out: ResponseStream<WatchResponse>;
+  readonly outlet: WatchOutlet;
   readonly permit: AssemblyPermit;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
@@ -67,8 +68,10 @@ export class Watcher implements WatchReader, Assembler {
   /** Set until the create request has been answered. */
   private onAnswered: (() => void) | undefined;
   /** The events of a revision whose further parts have not arrived. */
-  private partial: Event[] = [];
+  private partial: EventRun[] = [];
   private partialBytes = 0;
+  /** The part of `partialBytes` that no other watch held before this one, and that its call accounts for. */
+  private chargedBytes = 0;
   private owedBytes = 0;
   private isClosed = false;
 
@@ -86,6 +89,10 @@ export class Watcher implements WatchReader, Assembler {
     };
     this.reported = reported;
     this.dropsAllEvents = this.options.dropsPuts && this.options.dropsDeletes;
+  }
+
+  get outlet(): WatchOutlet {
+    return this.owner.outlet;
   }
 
   /** Watches the changes after `revision`. Resolves once the create request has been answered. */
@@ -132,22 +139,14 @@ export class Watcher implements WatchReader, Assembler {
     const { owner } = this;
     this.sendCreated();
     this.owedBytes += bytes;
-    let whole: Event[] = [];
-    for (const frame of frames) {
-      if (frame.kind === 'mark' && frame.state === 'stalled') {
-        return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
-      }
-      if (frame.kind !== 'changes' || this.dropsAllEvents) continue;
-      for (const change of frame.changes) this.collect(eventOf(change, frame.revision));
-      if (this.partialBytes > revisionBytesMax) {
-        this.sendEvents(whole);
-        return this.cancel({ compact_revision: frame.revision + 1 });
-      }
-      if (frame.more) continue;
-      if (whole.length === 0) whole = this.takePartial();
-      else for (const event of this.takePartial()) whole.push(event);
+    if (frames.some((frame) => frame.kind === 'mark' && frame.state === 'stalled'))
+      return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
+    for (const run of this.dropsAllEvents ? [] : toEventRuns(frames)) {
+      this.collect(run);
+      if (this.partialBytes > revisionBytesMax)
+        return this.cancel({ compact_revision: (this.partial[0] ?? run).revision + 1 });
+      if (!run.more) this.sendEvents(this.takePartial(), run.revision);
     }
-    this.sendEvents(whole);
     this.returnCredit();
     owner.onDelivered();
   }
@@ -218,36 +217,36 @@ export class Watcher implements WatchReader, Assembler {
     this.onAnswered = undefined;
   }
 
-  private collect(event: Event): void {
-    const bytes = eventBytesOf(event);
-    this.partial.push(event);
-    this.partialBytes += bytes;
-    this.owner.call.heldBytes += bytes;
+  private collect(run: EventRun): void {
+    this.partial.push(run);
+    this.partialBytes += run.bytes;
+    if (run.holders++ > 0) return;
+    this.chargedBytes += run.bytes;
+    this.owner.call.heldBytes += run.bytes;
   }
 
-  private takePartial(): Event[] {
+  private takePartial(): EventRun[] {
     const { partial } = this;
-    this.owner.call.heldBytes -= this.partialBytes;
+    for (const run of partial) run.holders--;
+    this.owner.call.heldBytes -= this.chargedBytes;
     this.partial = [];
     this.partialBytes = 0;
+    this.chargedBytes = 0;
     this.owner.permit.release(this);
     return partial;
   }
 
   /** All fragments are sent at once, because the Go client drops events if anything comes between them. */
-  private sendEvents(events: readonly Event[]): void {
-    const revision = events.at(-1)?.kv?.mod_revision;
-    if (revision === undefined) return;
-    const fragments = this.options.wantsFragments ? fragmentsOf(events) : [events];
-    fragments.forEach((some, at) =>
-      this.send({ events: some, fragment: at < fragments.length - 1 }, revision),
-    );
+  private sendEvents(runs: readonly EventRun[], revision: Revision): void {
+    const fragments = this.options.wantsFragments ? fragmentsOf(runs) : [runs];
+    fragments.forEach((some, at) => this.send({ fragment: at < fragments.length - 1 }, revision, some));
   }
 
-  private send(response: WatchResponse, revision: Revision): void {
+  private send(response: WatchResponse, revision: Revision, runs: readonly EventRun[] = []): void {
     const { context, out } = this.owner;
     this.reported = revision;
     this.sentAtMs = context.nowMs();
-    out.send({ header: context.header(revision), watch_id: this.id, ...response });
+    const events = runs.map(({ message }) => message);
+    out.send({ header: context.header(revision), watch_id: this.id, ...response }, events);
   }
 }

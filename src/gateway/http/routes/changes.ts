@@ -4,13 +4,16 @@
 import { z } from 'zod';
 import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
 import { subMax, wireLimits } from '../../../wire/limits.js';
+import { SharedReads } from '../../shared-reads.js';
 import { callParameters, integer, key, spanOf, spanParameters, waitMsMax } from '../parameters.js';
 import { eventToJson, jsonReply } from '../reply.js';
 import { route, type Context } from '../route.js';
 import { count, eventSchema, named } from '../schemas.js';
-import { awaitChange, changesAfter } from '../watch-queue.js';
+import { awaitChanges, changesAfter, type Waited } from '../watch-queue.js';
 
 const limitMax = 1_000;
+const sharedEvents = new SharedReads<Uint8Array>();
+const bodyStart = Buffer.from('{"events":');
 
 const changesPage = named(
   'ChangesPage',
@@ -56,18 +59,24 @@ export const changesRoute = route({
     const span = spanOf(parameters);
     const untilMs = backend.env.clock.nowMs() + waitMs;
     let page = await readPage(context, span, after ?? (await backend.readIndex(call)), limit);
-    if (page.changes.length === 0 && waitMs > 0) {
-      const { isChanged, revision } = await awaitChange(
-        context,
-        changesAfter([span], page.position),
-        untilMs,
-      );
-      page = isChanged ? await readPage(context, span, revision, limit) : { ...page, position: revision };
-    }
+    if (page.changes.length === 0 && waitMs > 0)
+      page = toPage(await awaitChanges(context, changesAfter([span], page.position), untilMs), limit);
     const { changes, position, more } = page;
-    return jsonReply({ events: changes.map((change) => eventToJson(change)), position, more }, position);
+    const events = sharedEvents.obtain(backend, changes, () =>
+      Buffer.from(JSON.stringify(changes.map((change) => eventToJson(change)))),
+    );
+    const bodyEnd = Buffer.from(`,"position":${position},"more":${more}}\n`);
+    return { ...jsonReply(null, position), body: [bodyStart, events, bodyEnd] };
   },
 });
+
+/** Keeps the whole revisions within the limit, and at least one. */
+function toPage({ changes, revision, isSynced }: Waited, limit: number): Page {
+  const beyond = changes[limit]?.modRevision;
+  const position = beyond === undefined ? revision : Math.max(beyond - 1, changes[0]?.modRevision ?? 0);
+  const kept = changes.filter(({ modRevision }) => modRevision <= position);
+  return { changes: kept, position, more: kept.length > 0 && (kept.length < changes.length || !isSynced) };
+}
 
 async function readPage(context: Context, span: KeySpan, after: Revision, limit: number): Promise<Page> {
   const { backend, call } = context;

@@ -20,7 +20,7 @@ import { HttpError, invalid, problemOf } from '../problem.js';
 import { jsonReply, textOf, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { count, named, writeResultSchema } from '../schemas.js';
-import { awaitChange, changesAfter } from '../watch-queue.js';
+import { awaitChanges, changesAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
 import { idempotencyErrors } from './writes.js';
 
@@ -172,7 +172,8 @@ async function awaitLock(
         );
       if (blocker === undefined) return jsonReply({ key, token: own.token }, queue.revision);
       const watch = changesAfter([spanOfKey(key), spanOfKey(blocker.key)], queue.revision);
-      if (!(await awaitChange(context, { ...watch, only: 'deletes' }, untilMs)).isChanged) break;
+      const deletes = { ...watch, only: 'deletes', keysOnly: true } as const;
+      if ((await awaitChanges(context, deletes, untilMs)).changes.length === 0) break;
     }
   } catch (error) {
     // The caller is queued, so an error with the outcome `none` would be wrong. Its next request tries again.

@@ -2,14 +2,13 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import type { WatchEvent } from '../../backend.js';
 import { EventEncoder } from '../event-stream.js';
 import { lastEventIdOf } from '../headers.js';
 import { flag, integer, key, spanOf, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { route } from '../route.js';
 import { count, eventSchema, named } from '../schemas.js';
-import { changesAfter, stalledError, WatchQueue } from '../watch-queue.js';
+import { changesAfter, stalledError, WatchQueue, type Delivery } from '../watch-queue.js';
 
 /** How long a new watch waits for the node to confirm the current revision. */
 const startTimeoutMs = 10_000;
@@ -68,10 +67,11 @@ export const watchRoute = route({
 });
 
 /** Waits for the first events, so that a watch that cannot start gets an error status, which proxies act on. */
-async function started(queue: WatchQueue): Promise<WatchEvent[]> {
+async function started(queue: WatchQueue): Promise<Delivery[]> {
   for (;;) {
-    const events = await queue.next(startTimeoutMs);
-    if (events.some(({ kind }) => kind !== 'mark')) return [...events];
+    const deliveries = await queue.next(startTimeoutMs);
+    const events = deliveries.flat();
+    if (events.some(({ kind }) => kind !== 'mark')) return deliveries;
     if (events.length === 0 || events.some((event) => event.kind === 'mark' && event.state === 'stalled')) {
       queue.close();
       throw stalledError();
@@ -81,19 +81,22 @@ async function started(queue: WatchQueue): Promise<WatchEvent[]> {
 
 async function* stream(
   queue: WatchQueue,
-  first: WatchEvent[],
+  first: Delivery[],
   encoder: EventEncoder,
-): AsyncGenerator<string> {
-  let text = '';
+): AsyncGenerator<readonly Uint8Array[]> {
+  // The events are not variables of the generator, so that only their text is held while the caller is slow.
+  const encodeNext = async (): Promise<void> => {
+    for (const delivery of first.length > 0 ? first.splice(0) : await queue.next()) encoder.add(delivery);
+  };
   try {
-    for (let events: readonly WatchEvent[] = first.splice(0); ; events = await queue.next()) {
-      for (const event of events) text += encoder.encode(event);
-      if (text !== '') yield text;
-      text = '';
+    for (;;) {
+      await encodeNext();
+      if (!encoder.isEmpty) yield encoder.take();
     }
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    yield text + encoder.error(error);
+    encoder.addError(error);
+    yield encoder.take();
   } finally {
     queue.close();
   }

@@ -1,0 +1,47 @@
+// Helps to encode a large message once for many readers, who then all hold the same buffer.
+
+/** A smaller encoding is copied for each reader, which costs less than sharing it. */
+export const sharedBytesMin = 8_192;
+
+/** Remembers the most recently used values, up to a total size. Equal names must mean equal content. */
+export class SharedValues<Value> {
+  private readonly bytesMax: number;
+  /** The least recently used entry is first. */
+  private readonly entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
+  private bytes = 0;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+  }
+
+  /** Returns the value of this name, and creates it if it is not remembered. `valueBytes` is its size. */
+  obtain(name: string, valueBytes: number, create: () => Value): Value {
+    const known = this.entries.get(name);
+    const entry = known ?? { value: create(), bytes: valueBytes + name.length };
+    if (known === undefined) this.bytes += entry.bytes;
+    else this.entries.delete(name);
+    this.entries.set(name, entry);
+    for (const [oldest, { bytes }] of this.entries) {
+      if (this.bytes <= this.bytesMax) break;
+      this.entries.delete(oldest);
+      this.bytes -= bytes;
+    }
+    return entry.value;
+  }
+
+  clear(): void {
+    this.entries.clear();
+    this.bytes = 0;
+  }
+}
+
+/** Joins each run of small parts into one buffer. The large parts are returned as they are. */
+export function joinSmallParts(parts: readonly Uint8Array[]): Uint8Array[] {
+  const joined: Uint8Array[] = [];
+  for (let start = 0, end = 0; start < parts.length; start = end) {
+    while ((parts[end]?.length ?? Infinity) < sharedBytesMin) end++;
+    if (end === start) end++;
+    joined.push(end === start + 1 ? (parts[start] as Uint8Array) : Buffer.concat(parts.slice(start, end)));
+  }
+  return joined;
+}

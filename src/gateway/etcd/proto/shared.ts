@@ -1,0 +1,61 @@
+// Encodes a streamed response whose last field is shared with other calls (see `ResponseStream.send`). Each
+// shared message is encoded once in each format, and the encoding lives as long as the message.
+
+import { encodeMessage } from './binary.js';
+import { toJson } from './json.js';
+import type { MessageInit, MessageName } from './schema.js';
+
+interface JsonField {
+  readonly name: string;
+  readonly isRepeated: boolean;
+  /** The value, or the items of a repeated field without their brackets. */
+  readonly text: Uint8Array;
+}
+
+const binaries = new WeakMap<object, Uint8Array>();
+const jsonFields = new WeakMap<object, JsonField>();
+const comma = Buffer.from(',');
+
+/** Returns parts that concatenate to the protobuf encoding, in which consecutive messages merge. */
+export function encodeShared<Name extends MessageName>(
+  name: Name,
+  own: MessageInit<Name>,
+  shared: readonly MessageInit<Name>[],
+): Uint8Array[] {
+  const parts = [encodeMessage(name, own)];
+  for (const message of shared) {
+    let bytes = binaries.get(message);
+    if (bytes === undefined) binaries.set(message, (bytes = encodeMessage(name, message)));
+    parts.push(bytes);
+  }
+  return parts;
+}
+
+/** Returns parts that concatenate to the JSON text. */
+export function stringifyShared<Name extends MessageName>(
+  name: Name,
+  own: MessageInit<Name>,
+  shared: readonly MessageInit<Name>[],
+): Uint8Array[] {
+  const text = JSON.stringify(toJson(name, own));
+  const fields = shared.map((message) => stringifyField(name, message));
+  const [first] = fields;
+  if (first === undefined) return [Buffer.from(text)];
+  const [open, close] = first.isRepeated ? ['[', ']'] : ['', ''];
+  return [
+    Buffer.from(`${text.slice(0, -1)}${text === '{}' ? '' : ','}"${first.name}":${open}`),
+    ...fields.flatMap((field, at) => (at === 0 ? [field.text] : [comma, field.text])),
+    Buffer.from(`${close}}`),
+  ];
+}
+
+function stringifyField<Name extends MessageName>(name: Name, message: MessageInit<Name>): JsonField {
+  const known = jsonFields.get(message);
+  if (known !== undefined) return known;
+  const [[fieldName, value] = ['', null]] = Object.entries(toJson(name, message));
+  const isRepeated = Array.isArray(value);
+  const text = Buffer.from(JSON.stringify(value));
+  const field = { name: fieldName, isRepeated, text: isRepeated ? text.subarray(1, -1) : text };
+  jsonFields.set(message, field);
+  return field;
+}

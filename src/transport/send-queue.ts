@@ -1,0 +1,132 @@
+// The output of one connection or HTTP/2 stream, for messages with parts that many connections share.
+//
+// TLS and `node:http2` copy whatever they are given, and keep the copy until the reader takes it. A shared
+// part is therefore written a slice at a time, each after the previous one has left. Other output keeps its
+// order, and does not wait unless it follows a shared part.
+
+import type { Socket } from 'node:net';
+import { joinSmallParts, sharedBytesMin } from '../base/sharing.js';
+import type { SharedPart } from './buffer-budget.js';
+
+export interface Sink {
+  /** `isLast`: the chunk ends a message. `done` is called later, and possibly never if the sink closes. */
+  write(chunk: Uint8Array, isLast: boolean, done?: (error?: Error | null) => void): void;
+  /** The size of the next slice of a shared part. */
+  sliceBytes(): number;
+  /** Called when the queue has become empty after it had to wait. */
+  emptied(): void;
+}
+
+interface Item extends SharedPart {
+  readonly isShared: boolean;
+  readonly isLast: boolean;
+}
+
+const tlsSliceBytes = 32_768;
+
+/** A plain socket writes from the shared buffer itself, so it needs no slices. */
+export function sliceBytesFor(socket: Socket): number {
+  return 'encrypted' in socket ? tlsSliceBytes : Infinity;
+}
+
+export class SendQueue {
+  /** The bytes that the sink has not been given yet. */
+  waitingBytes = 0;
+  private readonly sink: Sink;
+  private items: Item[] = [];
+  /** The part of `waitingBytes` that is not shared. */
+  private ownBytes = 0;
+  /** How much of the first item the sink has been given, and the size of the slice that it is writing. */
+  private offset = 0;
+  private writingBytes = 0;
+
+  constructor(sink: Sink) {
+    this.sink = sink;
+  }
+
+  get isEmpty(): boolean {
+    return this.items.length === 0;
+  }
+
+  get sharedParts(): readonly SharedPart[] {
+    return this.items.filter(({ isShared }) => isShared);
+  }
+
+  /** The memory that this queue and its sink hold apart from `sharedParts`, given the sink's unsent bytes. */
+  heldBytes(sinkBytes: number): number {
+    return this.ownBytes + Math.max(0, sinkBytes - this.writingBytes);
+  }
+
+  /** Sends a message that no other connection holds. */
+  send(message: Uint8Array): void {
+    if (this.isEmpty) this.sink.write(message, true);
+    else this.add({ bytes: message, sinceMs: 0, isShared: false, isLast: true });
+  }
+
+  /** Sends the parts as one message. Large parts are not copied, and must never be modified. */
+  sendParts(parts: readonly Uint8Array[]): void {
+    const joined = joinSmallParts(parts);
+    for (const [at, bytes] of joined.entries()) {
+      const isShared = bytes.length >= sharedBytesMin;
+      this.add({
+        bytes,
+        sinceMs: isShared ? performance.now() : 0,
+        isShared,
+        isLast: at === joined.length - 1,
+      });
+    }
+    this.advance();
+  }
+
+  /** Gives the sink everything at once, before it is closed. */
+  flush(): void {
+    const { items, offset } = this;
+    this.clear();
+    for (const [at, { bytes, isLast }] of items.entries()) {
+      const rest = bytes.subarray(at === 0 ? offset : 0);
+      if (rest.length > 0) this.sink.write(rest, isLast);
+    }
+  }
+
+  /** Discards what the sink has not been given. */
+  clear(): void {
+    this.items = [];
+    this.waitingBytes = this.ownBytes = this.offset = this.writingBytes = 0;
+  }
+
+  private add(item: Item): void {
+    this.items.push(item);
+    this.waitingBytes += item.bytes.length;
+    if (!item.isShared) this.ownBytes += item.bytes.length;
+  }
+
+  private advance(): void {
+    for (let item = this.items[0]; item !== undefined && this.writingBytes === 0; item = this.items[0]) {
+      if (item.isShared) return this.writeSlice(item);
+      this.items.shift();
+      this.waitingBytes -= item.bytes.length;
+      this.ownBytes -= item.bytes.length;
+      this.sink.write(item.bytes, item.isLast);
+    }
+  }
+
+  private writeSlice(item: Item): void {
+    const { bytes, isLast } = item;
+    const end = Math.min(bytes.length, this.offset + this.sink.sliceBytes());
+    const slice = bytes.subarray(this.offset, end);
+    this.offset = end;
+    this.writingBytes = slice.length;
+    this.waitingBytes -= slice.length;
+    this.sink.write(slice, isLast && end === bytes.length, (error) => {
+      // After an error the queue stays blocked, so that nothing follows a part of a message.
+      if (this.items[0] !== item || error) return;
+      this.writingBytes = 0;
+      if (end === bytes.length) {
+        this.items.shift();
+        this.offset = 0;
+      }
+      this.advance();
+      if (this.isEmpty) this.sink.emptied();
+    });
+  }
+}
