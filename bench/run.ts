@@ -18,6 +18,7 @@ const benchmarks = new Map([
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
   ['leases', 'the cost of leases, locks and typed collections'],
+  ['memory', "a node's memory under each kind of request, with stalled clients, and with many watchers"],
   ['mirror', 'the lag of a mirror cluster'],
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
   ['peers', 'throughput compared with etcd, NATS or Redis'],
