@@ -6,6 +6,7 @@ import { planOf } from '../../src/sim/plan/generate.js';
 import type { Fault, MemberRequest } from '../../src/sim/plan/faults.js';
 import type { Knobs, MachinePlan, Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { runSimulation, type SimulationResult } from '../../src/sim/run/simulator.js';
+import { World } from '../../src/sim/run/world.js';
 import { encodeMembers, type MemberRole } from '../../src/wire/commands/members.js';
 import { CheckerFixture, type Fake } from './checkers-fixture.js';
 import { planWith } from './regressions.js';
@@ -165,11 +166,32 @@ describe('the membership checker', () => {
   });
 });
 
+const stop = (atMs: number, node: number, downMs: number): Fault => {
+  const fates = { unsynced: 'all', entries: 'all', machine: 'kill' } as const;
+  return { kind: 'crash', atMs, node, downMs, afterEffects: 0, ...fates };
+};
+
+it('the simulator destroys no node that a majority needs, when only a node with an old configuration runs', () => {
+  const lose = (atMs: number, node: number): Fault => ({ kind: 'loss', atMs, node });
+  // While n1 is down, s1 replaces n3 and is lost. Then n1 runs alone, and still counts on n3.
+  const replacement = [stop(1_500, 0, 4_000), join(2_500, 3, 's1', 2), lose(4_500, 3)];
+  const outage = [stop(5_000, 1, 2_000), stop(5_000, 2, 2_000)];
+  const { violations, coverage } = run(3, [...replacement, ...outage, lose(6_500, 0)]);
+  expect(violations).toEqual([]);
+  expect(coverage).toMatchObject({ 'node joined': 1, 'fault: loss': 2 });
+});
+
+it('a wiped machine forgets the configuration of its previous node', () => {
+  const { machines, scheduler } = new World(planWith(1, []), 'words', undefined);
+  const [machine] = machines;
+  while (scheduler.nowUs < 2_000_000) scheduler.step(2_000_000);
+  machine?.destroy();
+  expect(machine?.lastMembership?.configuration.voters).toHaveLength(3);
+  machine?.resetAsFounder({ members: [] });
+  expect(machine?.lastMembership).toBeUndefined();
+});
+
 describe('the simulator leaves no corrupt node among two voters', () => {
-  const stop = (atMs: number, node: number, downMs: number): Fault => {
-    const fates = { unsynced: 'all', entries: 'all', machine: 'kill' } as const;
-    return { kind: 'crash', atMs, node, downMs, afterEffects: 0, ...fates };
-  };
   const corrupt = (atMs: number, downMs: number): Fault => {
     return { kind: 'damage', atMs, node: 2, downMs, damage: 'bitFlip', position: 0.3 };
   };
@@ -177,7 +199,9 @@ describe('the simulator leaves no corrupt node among two voters', () => {
   it('when only a node that missed its own removal is running', () => {
     const removal = [stop(2_000, 0, 3_200), change(3_500, 'remove', 0)];
     const faults = [...removal, stop(5_000, 1, 2_000), stop(5_000, 2, 2_000), corrupt(6_000, 1_000)];
-    expect(run(3, faults).violations).toEqual([]);
+    const { violations, coverage } = run(3, faults);
+    expect(violations).toEqual([]);
+    expect(coverage['stopped as removed']).toBeGreaterThan(0);
   });
 
   it('when a removal is due while no node is running', () => {

@@ -136,7 +136,8 @@ export class MemberFaults {
 
   /**
    * Whether a majority remains without the machine in every possible configuration: no request is pending, no
-   * learner awaits promotion, and all nodes have the same committed configuration.
+   * learner awaits promotion, all running nodes have the same committed configuration, and no stopped node has
+   * a newer one.
    */
   private mayLose(lost: Machine): boolean {
     const { machines } = this.world;
@@ -145,6 +146,9 @@ export class MemberFaults {
     const [first] = rafts;
     if (first === undefined || !rafts.some(({ nodeId }) => nodeId === lost.nodeId)) return false;
     const { voters } = first.configuration;
+    const hasNewer = ({ node, isGone, lastMembership }: Machine): boolean =>
+      node?.raft === undefined && !isGone && (lastMembership?.index ?? 0) > first.configurationIndex;
+    if (machines.some(hasNewer)) return false;
     const isStable = rafts.every(({ configuration, configurationIndex, commitIndex }) => {
       const isSettled = configuration.outgoingVoters === undefined && configuration.learners.length === 0;
       return (
@@ -176,7 +180,7 @@ export function hasTwoOthers(
 /** Stopped nodes count too, because all running nodes may have missed the latest membership change. */
 function knownConfigurations(machines: readonly Machine[]): Configuration[] {
   return machines.flatMap(
-    ({ node, isGone, lastConfiguration }) =>
-      node?.raft?.configuration ?? (isGone ? undefined : lastConfiguration) ?? [],
+    ({ node, isGone, lastMembership }) =>
+      node?.raft?.configuration ?? (isGone ? undefined : lastMembership?.configuration) ?? [],
   );
 }

@@ -106,8 +106,8 @@ export class Machine {
   incarnation = 0;
   process: VirtualProcess | undefined;
   node: ServerNode | undefined;
-  /** The Raft configuration that its node had when it last stopped. */
-  lastConfiguration: Configuration | undefined;
+  /** The Raft configuration that its node had when it last stopped, with its log index. */
+  lastMembership: { readonly configuration: Configuration; readonly index: number } | undefined;
   private readonly context: MachineContext;
   private readonly plan: MachinePlan;
   private readonly config: NodeConfig;
@@ -267,6 +267,7 @@ export class Machine {
     this.takeDown({ kind: 'kill' });
     corruptDisk('wipe', 0, this.disk, this.stores);
     this.diskCopy = undefined;
+    this.lastMembership = undefined;
     this.isGone = false;
     this.isWiped = false;
     this.hasJoined = false;
@@ -594,7 +595,9 @@ export class Machine {
     this.disk.crash(crash);
     this.stores.crash();
     this.process = undefined;
-    this.lastConfiguration = this.node?.raft?.configuration ?? this.lastConfiguration;
+    const raft = this.node?.raft;
+    if (raft !== undefined)
+      this.lastMembership = { configuration: raft.configuration, index: raft.configurationIndex };
     this.node = undefined;
   }
 
