@@ -25,6 +25,12 @@ export const testFiles: readonly string[] = readdirSync(new URL('.', import.meta
   .map((path) => `test/${path.replaceAll(sep, '/')}`)
   .sort();
 
+/** Completes a path such as `test/raft/quorum` with the suffix of the file's tier. */
+export function findTestFile(stem: string): string {
+  const candidates = ['', '.slow', '.e2e', '.release'].map((tier) => `${stem}${tier}.test.ts`);
+  return candidates.find((path) => testFiles.includes(path)) ?? `${stem}.test.ts`;
+}
+
 /** These start first, so that no run ends with one worker on a long file. */
 export const longestFiles: readonly string[] = [
   'test/e2e/chaos.test.ts',

@@ -1,5 +1,6 @@
 // Mutants of access control in the HTTP API, of the limits per user and of the audit log.
 
+import { findTestFile } from '../tiers.js';
 import type { Mutant } from './mutant.js';
 
 const limits = 'server/access/user-limits.ts';
@@ -73,7 +74,7 @@ export const accessOperationMutants: readonly Mutant[] = rows.map(
   ([name, test, file, find, replace], at) => ({
     id: `AO${at + 1}`,
     name,
-    test: { file: `test/access/${tests[test][0]}.test.ts`, name: tests[test][1] },
+    test: { file: findTestFile(`test/access/${tests[test][0]}`), name: tests[test][1] },
     edits: [{ file, find, replace }],
   }),
 );

@@ -1,5 +1,6 @@
 // Mutants of access control: one for each check.
 
+import { findTestFile } from '../tiers.js';
 import type { Mutant } from './mutant.js';
 
 const tests = {
@@ -346,6 +347,6 @@ const rows: readonly Row[] = [
 export const accessMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({
   id: `AC${at + 1}`,
   name,
-  test: { file: `test/${tests[test][0]}.test.ts`, name: tests[test][1] },
+  test: { file: findTestFile(`test/${tests[test][0]}`), name: tests[test][1] },
   edits: [{ file, find, replace }],
 }));

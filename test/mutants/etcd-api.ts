@@ -1,5 +1,6 @@
 // Mutants of the etcd API's KV, Watch and Lease services.
 
+import { findTestFile } from '../tiers.js';
 import type { Mutant } from './mutant.js';
 
 type Row = readonly [name: string, file: string, find: string, replace: string, test: string];
@@ -9,7 +10,7 @@ function mutantsOf(prefix: string, service: string, rows: readonly Row[]): Mutan
     id: `${prefix}${at + 1}`,
     name,
     edits: [{ file: `gateway/etcd/${file}`, find, replace }],
-    test: { file: `test/gateway/etcd/${service}.test.ts`, name: test },
+    test: { file: findTestFile(`test/gateway/etcd/${service}`), name: test },
   }));
 }
 

@@ -1,5 +1,6 @@
 // Mutants of the HTTP API: outcomes, conditions, idempotency, resuming, locks and the browser rules.
 
+import { findTestFile } from '../tiers.js';
 import type { Mutant } from './mutant.js';
 
 /** `file` is under src/gateway/http, and `testFile` under test/gateway/http. */
@@ -9,7 +10,7 @@ function mutant(
   [file, find, replace]: readonly [string, string, string],
   [testFile, title]: readonly [string, string],
 ): Mutant {
-  const test = { file: `test/gateway/http/${testFile}.test.ts`, name: title };
+  const test = { file: findTestFile(`test/gateway/http/${testFile}`), name: title };
   return { id, name, test, edits: [{ file: `gateway/http/${file}.ts`, find, replace }] };
 }
 

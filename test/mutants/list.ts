@@ -28,7 +28,7 @@ import { memberCommandMutants } from './member-commands.js';
 import { lockMutants } from './locks.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
-import type { LaterMutant, Mutant } from './mutant.js';
+import type { Mutant } from './mutant.js';
 import { principalMutants } from './principals.js';
 import { readLevelMutants } from './read-levels.js';
 import { recoveryMutants } from './recovery.js';
@@ -90,5 +90,3 @@ export const mutants: readonly Mutant[] = [
   ...accessFileMutants,
   ...consoleMutants,
 ];
-
-export const laterMutants: readonly LaterMutant[] = [];

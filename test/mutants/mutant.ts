@@ -31,13 +31,6 @@ export interface Mutant {
   readonly test?: KillingTest;
 }
 
-/** A mutant of a feature that does not exist yet. */
-export interface LaterMutant {
-  readonly id: string;
-  readonly name: string;
-  readonly feature: string;
-}
-
 /** The passage is missing or occurs more than once, so the mutant must be updated to match the source. */
 export class StaleMutantError extends Error {
   override readonly name = 'StaleMutantError';

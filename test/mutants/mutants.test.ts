@@ -2,7 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { laterMutants, mutants } from './list.js';
+import { testFiles } from '../tiers.js';
+import { mutants } from './list.js';
 import { applyMutant, StaleMutantError, type Mutant, readSource } from './mutant.js';
 
 describe('mutants', () => {
@@ -13,7 +14,7 @@ describe('mutants', () => {
   });
 
   test('have unique ids', () => {
-    const ids = [...mutants, ...laterMutants].map(({ id }) => id);
+    const ids = mutants.map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
@@ -21,6 +22,11 @@ describe('mutants', () => {
     const known = JSON.parse(readFileSync(new URL('known-seeds.json', import.meta.url), 'utf8')) as object;
     const byTest = mutants.filter((mutant) => mutant.test !== undefined).map(({ id }) => id);
     expect([...Object.keys(known), ...byTest].sort()).toEqual(mutants.map(({ id }) => id).sort());
+  });
+
+  test('name test files that exist', () => {
+    const files = mutants.flatMap(({ test: killer }) => killer?.file ?? []);
+    expect(files.filter((file) => !testFiles.includes(file))).toEqual([]);
   });
 
   test('still apply when only layout and comments differ', () => {

@@ -1,5 +1,5 @@
 // npm run mutants: runs every mutant and reports the simulator seed or test that killed it. Exits with 1 if a
-// mutant survives or is stale, or if the unmutated build fails a seed; with 2 for invalid arguments; and with
+// mutant survives, is stale or has a broken patch, or if the unmutated build fails a seed; with 2 for invalid arguments; and with
 // 130 on Ctrl-C, after printing the results so far.
 //
 //   npm run mutants -- [--only M6,M9] [--seeds 2000] [--first 1] [--workers 2] [--json] [--keep] [--anew]
@@ -13,7 +13,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { runMutant, type MutantResult, stopMutantRuns } from './runner.js';
-import { laterMutants, mutants } from './list.js';
+import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
 
@@ -60,11 +60,8 @@ function choose(only: string | undefined): readonly Mutant[] {
   return only.split(',').map((id) => {
     const mutant = mutants.find((candidate) => candidate.id.toLowerCase() === id.trim().toLowerCase());
     if (mutant !== undefined) return mutant;
-    const later = laterMutants.find((candidate) => candidate.id === id.trim());
     const known = mutants.map((candidate) => candidate.id).join(', ');
-    console.error(
-      later === undefined ? `no mutant ${id}; there are ${known}` : `${id} comes with ${later.feature}`,
-    );
+    console.error(`no mutant ${id}; there are ${known}`);
     process.exit(2);
   });
 }
@@ -131,14 +128,13 @@ function report(): void {
     unsoundSeeds,
   };
   if (values.json) {
-    console.log(JSON.stringify({ results, later: laterMutants, ...summary, interrupted }));
+    console.log(JSON.stringify({ results, ...summary, interrupted }));
   } else {
     const head = ['id', 'bug', 'verdict', 'seconds', 'seeds', 'killed by', 'violated invariant'];
     for (const line of alignColumns([head, ...results.map(rowOf)], [3, 4])) console.log(line);
     for (const { id, verdict, message } of results) {
       if (verdict !== 'killed' && message !== undefined) console.log(`${id} is ${verdict}: ${message}`);
     }
-    for (const { id, name, feature } of laterMutants) console.log(`${id} comes with ${feature}: ${name}`);
     if (unsoundSeeds.length > 0) {
       console.log(
         `the unmutated build violates an invariant on seeds ${unsoundSeeds.join(', ')}: see kvorum sim --seed`,

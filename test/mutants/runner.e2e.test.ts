@@ -5,6 +5,13 @@ import { runMutant } from './runner.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
+import { findMissingTests } from './tests.js';
+
+test('every test that a mutant names exists', async () => {
+  const unknown = { file: 'test/raft/quorum.test.ts', name: 'is not a title in this file' };
+  const tests = mutants.flatMap((mutant) => mutant.test ?? []);
+  expect(await findMissingTests([...tests, unknown])).toEqual([unknown]);
+});
 
 describe('the mutation runner', () => {
   const builds = new MutantBuilds();
@@ -34,6 +41,17 @@ describe('the mutation runner', () => {
     const { verdict, message } = await runMutant({ ...mutant, test: other }, options);
     expect(verdict).toBe('failed');
     expect(message).toContain(other.name);
+  });
+
+  test.each([
+    ['let granted = noSuchVariable;', "Cannot find name 'noSuchVariable'"],
+    ['let granted = Math.noSuchField;', "Property 'noSuchField' does not exist"],
+    ['let granted = (0;', "')' expected"],
+  ])('does not count the broken patch %j as killed', async (replace, error) => {
+    const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace }];
+    const { verdict, message } = await runMutant({ id: 'X', name: 'broken', edits }, options);
+    expect(verdict).toBe('broken');
+    expect(message).toContain(error);
   });
 
   test('reports which mutant is stale', async () => {

@@ -6,11 +6,13 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { assertNever } from '../../src/base/assert.js';
-import { applyMutant, type KillingTest, type Mutant, readSource, StaleMutantError } from './mutant.js';
+import { type KillingTest, type Mutant, StaleMutantError } from './mutant.js';
+import { findPatchErrors } from './patch-errors.js';
 import { killTests, runTest, runUnmutated } from './tests.js';
 import type { MutantBuilds } from './builds.js';
 
-export type Verdict = 'killed' | 'survived' | 'stale' | 'failed';
+/** `broken`: the patch is invalid code, so a failure would say nothing about the bug that it describes. */
+export type Verdict = 'killed' | 'survived' | 'stale' | 'broken' | 'failed';
 
 export interface MutantResult {
   readonly id: string;
@@ -24,7 +26,7 @@ export interface MutantResult {
   readonly seeds: number;
   /** The first violated invariant, the name of the test, or `hang` if a run did not finish. */
   readonly violation?: string;
-  /** The violation's message, or why the mutant is stale or failed. */
+  /** The violation's message, or why the mutant is stale, broken or failed. */
   readonly message?: string;
   /** Seeds on which the unmutated build also violates an invariant. */
   readonly unsoundSeeds: readonly number[];
@@ -83,6 +85,8 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
   const ranges: [from: number, to: number][] = [[firstSeed, firstSeed + seedsMax]];
   if (knownSeed !== undefined) ranges.unshift([knownSeed, knownSeed + 1]);
   try {
+    const errors = findPatchErrors(mutant);
+    if (errors.length > 0) return end('broken', { message: errors.join('\n') });
     if (mutant.test !== undefined)
       return end(...(await runKillingTest(mutant, mutant.test, options.killingTests ?? [])));
     const directory = builds.make(mutant);
@@ -115,7 +119,6 @@ async function runKillingTest(
   test: KillingTest,
   all: readonly KillingTest[],
 ): Promise<[Verdict, Partial<MutantResult>]> {
-  applyMutant(mutant, readSource);
   const outcome = await runTest(test, mutant.id);
   switch (outcome.kind) {
     case 'missing':

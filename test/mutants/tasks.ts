@@ -1,5 +1,6 @@
 // Mutants of the kit's tasks, sagas and `once`: one for each compare and ordering rule that they rely on.
 
+import { findTestFile } from '../tiers.js';
 import type { Edit, Mutant } from './mutant.js';
 
 /** `test` is a file in test/kit/task and the end of a test's title. */
@@ -10,7 +11,7 @@ function mutant(
   edit: [file: string, find: string, replace: string],
 ): Mutant {
   const edits: Edit[] = [{ file: `kit/task/${edit[0]}.ts`, find: edit[1], replace: edit[2] }];
-  return { id, name, edits, test: { file: `test/kit/task/${test[0]}.test.ts`, name: test[1] } };
+  return { id, name, edits, test: { file: findTestFile(`test/kit/task/${test[0]}`), name: test[1] } };
 }
 
 export const taskMutants: readonly Mutant[] = [

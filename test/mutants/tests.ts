@@ -21,6 +21,7 @@ interface TestResult {
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', import.meta.url));
+const config = 'test/mutants/vitest.config.ts';
 
 const children = new Set<ChildProcess>();
 
@@ -47,12 +48,25 @@ export async function runUnmutated(file: string, names: readonly string[]): Prom
   return new Set(names.filter(passes));
 }
 
+/** Returns those of the tests that their files do not declare. Loads the files, but runs no test. */
+export async function findMissingTests(tests: readonly KillingTest[]): Promise<KillingTest[]> {
+  const files = [...new Set(tests.map(({ file }) => file))];
+  const options = ['--config', config, '--no-isolate', '--maxWorkers', '1', '--silent', '--json'];
+  const output = await outputOf([vitest, 'list', ...files, ...options], {});
+  const declared = JSON.parse(output) as { readonly file: string; readonly name: string }[];
+  // The list joins suites and title with " > ", where a name pattern sees a space.
+  const plain = (name: string): string => name.replaceAll(' > ', ' ');
+  return tests.filter(
+    ({ file, name }) =>
+      !declared.some((one) => one.file.endsWith(file) && plain(one.name).endsWith(plain(name))),
+  );
+}
+
 async function resultsOf(
   file: string,
   names: readonly string[],
   mutant: string | undefined,
 ): Promise<TestResult[]> {
-  const config = 'test/mutants/vitest.config.ts';
   const pattern = `(${names.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });
