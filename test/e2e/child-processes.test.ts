@@ -10,7 +10,7 @@ import {
   cleanUpAll,
   onCleanup,
   processRuns,
-  startCluster,
+  startSingleNode,
   startCommand,
   startProgram,
   temporaryDirectory,
@@ -23,7 +23,7 @@ let shared: TestCluster;
 let revision: number;
 
 beforeAll(async () => {
-  shared = await startCluster();
+  shared = await startSingleNode();
   ({ revision } = await shared.client.put('watched', ''));
 });
 afterAll(cleanUpAll);

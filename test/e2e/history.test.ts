@@ -4,12 +4,18 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { blocksOf, root } from './doc-examples.js';
-import { cleanUpAll, runCommand, startCluster, type CommandResult, type TestCluster } from './processes.js';
+import {
+  cleanUpAll,
+  runCommand,
+  startSingleNode,
+  type CommandResult,
+  type TestCluster,
+} from './processes.js';
 
 let shared: TestCluster;
 
 beforeAll(async () => {
-  shared = await startCluster();
+  shared = await startSingleNode();
 });
 afterAll(cleanUpAll);
 

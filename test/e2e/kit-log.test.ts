@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, log, migrate, service, task } from '../../src/kit/index.js';
 import { until } from '../waiting.js';
-import { cleanUpAll, runCommand, startCluster, steadyLeader, type TestCluster } from './processes.js';
+import { cleanUpAll, runCommand, startSingleNode, type TestCluster } from './processes.js';
 import { runExamples } from './run-examples.js';
 
 let running: TestCluster;
 beforeAll(async () => {
-  running = await startCluster(steadyLeader);
+  running = await startSingleNode();
 });
 afterAll(cleanUpAll);
 

@@ -10,7 +10,7 @@ import {
   cleanUpAll,
   pressCtrlC,
   runCommand,
-  startCluster,
+  startSingleNode,
   startCommand,
   startProgram,
   temporaryDirectory,
@@ -24,7 +24,7 @@ import {
 let shared: TestCluster;
 
 beforeAll(async () => {
-  shared = await startCluster();
+  shared = await startSingleNode();
 });
 afterAll(cleanUpAll);
 

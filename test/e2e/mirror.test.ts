@@ -10,7 +10,7 @@ import { blocksOf, root } from './doc-examples.js';
 import {
   cleanUpAll,
   runCommand,
-  startCluster,
+  startSingleNode,
   startCommand,
   temporaryDirectory,
   untilPrints,
@@ -23,7 +23,7 @@ let source: TestCluster;
 let target: TestCluster;
 
 beforeAll(async () => {
-  [source, target] = [await startCluster(), await startCluster()];
+  [source, target] = [await startSingleNode(), await startSingleNode()];
 });
 
 afterAll(cleanUpAll);

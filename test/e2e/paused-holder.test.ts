@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { aWhile, waitTimeoutMs, until } from '../waiting.js';
 import {
   cleanUpAll,
-  startCluster,
+  startSingleNode,
   startProgram,
   untilPrints,
   type RunningCommand,
@@ -87,7 +87,7 @@ async function overtake(
 }
 
 test('a holder suspended for three times its TTL cannot write any more', async () => {
-  const running = await startCluster();
+  const running = await startSingleNode();
   // Run both concurrently, because each is slow.
   const [stopped, withClock] = await Promise.all([
     overtake(running, 'stopped', []),

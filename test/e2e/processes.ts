@@ -48,11 +48,16 @@ export interface TestCluster {
 /** Settings for a test that needs the same leader throughout, even if the machine stalls. */
 export const steadyLeader = { raft: { electionTimeoutMsMin: 20_000, electionTimeoutMsMax: 30_000 } };
 
-/** Starts a three-node cluster and waits until it serves. */
-export async function startCluster(config: Record<string, unknown> = {}): Promise<TestCluster> {
+/** Starts a cluster of one node, for tests in which failover and replication play no part. */
+export function startSingleNode(config: Record<string, unknown> = {}): Promise<TestCluster> {
+  return startCluster(config, 1);
+}
+
+/** Starts a cluster and waits until it serves. */
+export async function startCluster(config: Record<string, unknown> = {}, nodes = 3): Promise<TestCluster> {
   const cluster = new LocalCluster({
     directory: temporaryDirectory(),
-    ports: await freePorts(3),
+    ports: await freePorts(nodes),
     logLevel: 'error',
     config,
   });

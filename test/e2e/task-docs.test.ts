@@ -1,13 +1,13 @@
 // Runs the examples of the guides to tasks and sagas against a real cluster.
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cleanUpAll, startCluster } from './processes.js';
+import { cleanUpAll, startSingleNode } from './processes.js';
 import { runExamples } from './run-examples.js';
 
 let endpoints: readonly string[];
 
 beforeAll(async () => {
-  ({ endpoints } = (await startCluster()).cluster);
+  ({ endpoints } = (await startSingleNode()).cluster);
 });
 afterAll(cleanUpAll);
 

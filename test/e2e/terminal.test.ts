@@ -12,7 +12,7 @@ import {
   commandPath,
   cleanUpAll,
   onCleanup,
-  startCluster,
+  startSingleNode,
   startCommand,
   startProgram,
   temporaryDirectory,
@@ -134,7 +134,7 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
   });
 
   test('reaches the command under a lock exactly once, and that command can prompt on the terminal', async () => {
-    const { cluster } = await startCluster();
+    const { cluster } = await startSingleNode();
     const code =
       'process.on("SIGINT", () => console.log("told"));' +
       'process.stdin.on("data", (line) => process.exit(Number(line))); console.log("ready")';
