@@ -1,22 +1,43 @@
-// Prints the end of the output of .ci/run from the JSON reports of Vitest: what failed, and then the totals.
-// Usage: node scripts/count-results.js <failed steps, one per line> <report>...
+// Prints the end of the output of .ci/run and .ci/release: the slowest test files, each stage's result, what
+// failed, and the totals. Exits with 1 unless every stage passed.
+//
+//   node scripts/summarize-ci.js <directory> <stage>...
+//
+// The directory holds Vitest's JSON reports, and a file `<stage>.stage` with the result and seconds of each stage.
 
-import { existsSync, readFileSync } from 'node:fs';
-import { relative } from 'node:path';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 
-const [steps, ...paths] = process.argv.slice(2);
-const failedSteps = steps.split('\n').filter(Boolean);
-const reports = paths.filter(existsSync).map((path) => JSON.parse(readFileSync(path, 'utf8')));
+const slowestCount = 20;
+
+const [directory, ...names] = process.argv.slice(2);
+const read = (file) => readFileSync(join(directory, file), 'utf8');
+const reports = readdirSync(directory)
+  .filter((file) => file.endsWith('.json'))
+  .map((file) => JSON.parse(read(file)));
+const files = reports.flatMap(({ testResults }) => testResults);
 const sum = (field) => reports.reduce((total, report) => total + report[field], 0);
 const firstLines = (message) => message.split('\n').slice(0, 4).join(' ').replace(/\s+/g, ' ').slice(0, 300);
+const seconds = ({ startTime, endTime }) => Math.round((endTime - startTime) / 1_000);
 
-for (const step of failedSteps) console.log(`failed step: ${step}`);
-for (const { name, message, status, assertionResults } of reports.flatMap(({ testResults }) => testResults)) {
-  if (status !== 'failed') continue;
+if (files.length > 0) console.log('slowest files, in elapsed time:');
+for (const file of files.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, slowestCount))
+  console.log(`${String(seconds(file)).padStart(6)} s  ${relative('.', file.name)}`);
+
+let failedStages = 0;
+for (const name of names) {
+  const hasRun = existsSync(join(directory, `${name}.stage`));
+  const [result, elapsed] = hasRun ? read(`${name}.stage`).trim().split(' ') : [];
+  console.log(hasRun ? `stage ${name}: ${result} in ${elapsed} s` : `stage ${name}: did not finish`);
+  if (result !== 'passed') failedStages++;
+}
+
+for (const { name, message, assertionResults } of files.filter(({ status }) => status === 'failed')) {
   const file = relative('.', name);
   if (message) console.log(`failed file: ${file}: ${firstLines(message)}`);
   for (const test of assertionResults.filter((result) => result.status === 'failed'))
     console.log(`failed test: ${file}: ${test.title}: ${firstLines(test.failureMessages[0] ?? '')}`);
 }
-// A step can fail without a failed test: a lint error, or a test file that does not load.
-console.log(`${sum('numPassedTests')} passed, ${Math.max(sum('numFailedTests'), failedSteps.length)} failed`);
+// A stage can fail without a failed test: a lint error, or a test file that does not load.
+console.log(`${sum('numPassedTests')} passed, ${Math.max(sum('numFailedTests'), failedStages)} failed`);
+process.exitCode = failedStages > 0 ? 1 : 0;

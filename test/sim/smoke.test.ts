@@ -1,5 +1,5 @@
-// Runs the first simulator seeds. `.ci/run` continues from here as time allows, and `kvorum sim` runs many
-// more. Each test has few seeds, because they are slow on a busy machine.
+// Runs the first simulator seeds: 4 in `npm test` and 60 in CI. `npm run test:release` runs the next 1,000.
+// Each test has few seeds, because they are slow on a busy machine.
 
 import { describe, expect, it } from 'vitest';
 import { frequent, missedCoverage } from '../../src/sim/run/coverage.js';
@@ -23,7 +23,7 @@ describe('simulated clusters', () => {
     expect(results).toHaveLength(rangesOf(1, seeds).length);
     const sum = (field: 'coverage' | 'seedsWith', mark: string): number =>
       results.reduce((total, result) => total + (result[field][mark] ?? 0), 0);
-    // A simulator that stops reaching rare situations proves nothing. `.ci/run` checks the rarer points.
+    // A simulator that stops reaching rare situations proves nothing. The release run checks the rest.
     expect(missedCoverage(seeds, (mark) => sum('seedsWith', mark), frequent)).toEqual([]);
     expect(sum('coverage', 'elections')).toBeGreaterThan(3 * seeds);
     expect(sum('coverage', 'operations')).toBeGreaterThan(200 * seeds);
