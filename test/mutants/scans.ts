@@ -10,7 +10,7 @@ export const scanMutants: readonly Mutant[] = [
   {
     id: 'SCAN1',
     name: 'a page is used without a check of its iterator',
-    test: onLevel('fails a page however it is cut'),
+    test: onLevel('fails a page however it is cut, and the next attempt is complete'),
     edits: [
       { file: pages, find: 'if (await endAndCheck(iterator, aborter)) lastChunkBytes = 0;', replace: '' },
     ],
@@ -18,7 +18,7 @@ export const scanMutants: readonly Mutant[] = [
   {
     id: 'SCAN2',
     name: 'the memory of a closed iterator is hidden from V8',
-    test: onLevel('are charged to V8'),
+    test: onLevel('are charged to V8 for the page with which they ended'),
     edits: [{ file: pages, find: 'slots * slotBytes + lastChunkBytes', replace: '0' }],
   },
   {
