@@ -2,6 +2,7 @@
 // `client/index.ts`. The package does not export it.
 
 export { isAborted, listenTo, reasonOf, stopListening, submitAbortable } from './abort-signals.js';
+export { readNodeWallMs } from './access/access.js';
 export {
   describeArgument,
   fieldsOf,
@@ -17,6 +18,7 @@ export {
 } from './arguments.js';
 export { formatKey } from './call-errors.js';
 export { valueFormatOf } from './collections/arguments.js';
+export { decodeMsgpack } from './collections/msgpack-codec.js';
 export type { Connection } from './engine/connection.js';
 export { ClientEngine } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
@@ -28,6 +30,7 @@ export { rejectedStream, validateStreamRequest } from './engine/streams.js';
 export { transactionTooLarge } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './json.js';
 export { nextKey, restAfter } from './key-order.js';
+export { revokeAfter } from './leases/holders.js';
 export { platform } from './links/platform.js';
 export {
   CredentialSource,

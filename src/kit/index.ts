@@ -1,7 +1,7 @@
 // The `kvorum/kit` entry point: durable logs and tasks, and utilities for services, built on the client.
 
 export type { HandlerContext } from './common/context.js';
-export { Fatal, type ErrorRecord } from './common/errors.js';
+export { Fatal, type ErrorDetails, type ErrorRecord } from './common/errors.js';
 export type { CloseOptions, Running } from './common/running.js';
 export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
 export type { Blocked } from './log/layout.js';
@@ -37,17 +37,26 @@ export type {
   Service,
   ServiceRegistration,
 } from './service/types.js';
-export { TaskError } from './task/errors.js';
+export { Retry, TaskError, type RetryErrorOptions } from './task/errors.js';
 export { once, type Once, type OnceOptions } from './task/once.js';
 export { task } from './task/task.js';
 export type {
   ConfirmContext,
+  DeadLetterChanges,
+  DeadLetterOptions,
+  DeadLetterPage,
+  DeadLetterSelection,
   Handle,
+  InspectOptions,
   RetryOptions,
+  RetryTaskOptions,
+  StartedHandle,
   StartOptions,
   StepDefinition,
+  StepReport,
   Task,
   TaskContext,
+  TaskDetails,
   TaskHandler,
   TaskList,
   TaskOptions,
@@ -55,6 +64,7 @@ export type {
   TaskState,
   TaskStatus,
   UndoContext,
+  ValuePreview,
   WorkerStatus,
   WorkOptions,
 } from './task/types.js';

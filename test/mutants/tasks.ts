@@ -37,7 +37,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT4',
     'an entry that another worker took still waits for its key',
     ['races', 'of an entry that another worker took does nothing (key k)'],
-    ['claimer', 'compare: [isQueued], success: park', 'compare: [], success: park'],
+    ['claimer', 'compare: areQueued, success: park', 'compare: [], success: park'],
   ),
   mutant(
     'KT5',
@@ -49,7 +49,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT6',
     'a claim does not compare that its ordering key is free',
     ['task', 'is kept through a delayed retry and by a dead letter, while other keys go on'],
-    ['claimer', 'compare: [isQueued, { key: counter, exists: false }],', 'compare: [isQueued],'],
+    ['claimer', 'compare: [...areQueued, { key: counter, exists: false }],', 'compare: areQueued,'],
   ),
   mutant(
     'KT7',
@@ -67,7 +67,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT9',
     'a cancelled task can become a dead letter',
     ['races', 'that the worker has not heard of prevents the dead letter'],
-    ['claim', '...this.#journalDeletes()], true);', '...this.#journalDeletes()], false);'],
+    ['claim', '...success], true);', '...success], false);'],
   ),
   mutant(
     'KT10',
@@ -139,7 +139,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT21',
     'the first step of a saga runs before the journal shows it',
     ['saga', 'is continued by another worker after a crash in run a'],
-    ['steps', 'if (undo !== undefined && claim.journal.length === 0) {', 'if (false) {'],
+    ['steps', 'if (begun === undefined || begun.isInherited === true) {', 'if (false) {'],
   ),
   mutant(
     'KT22',
@@ -151,7 +151,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT23',
     'once reads its record outside the transaction',
     ['races', 'applies concurrent calls with one id once, and gives each the same result'],
-    ['once', 'await tx.get(layout.records + id);', 'await kv.get(layout.records + id);'],
+    ['once', 'tx.get(layout.records + id)', 'kv.get(layout.records + id)'],
   ),
   mutant(
     'KT24',

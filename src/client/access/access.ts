@@ -54,6 +54,20 @@ const tokenTtlMsMin = 1_000;
 /** A hundred years. */
 const tokenTtlMsMax = 3_155_760_000_000;
 
+/** A registered symbol, so that the kit also works with a client from another copy of the package. */
+const nodeWallMs = Symbol.for('kvorum.nodeWallMs');
+
+/** Reads the wall clock of the node that serves linearizable reads. It needs no rights. */
+export function readNodeWallMs(access: Access): Promise<number> {
+  return (access as AccessClient)[nodeWallMs]();
+}
+
+/** For a client whose wall clock counts from `epochMs` on the nodes' clocks, as in `kvorum/testing`. */
+export function setWallEpoch(access: Access, epochMs: number): void {
+  const read = (access as AccessClient)[nodeWallMs].bind(access);
+  Object.defineProperty(access, nodeWallMs, { value: async () => (await read()) - epochMs });
+}
+
 export class AccessClient implements Access {
   readonly #requester: Pick<Requester, 'call' | 'timeoutMs'>;
   readonly #clock: ClientClock;
@@ -187,6 +201,11 @@ export class AccessClient implements Access {
     });
     const { isEnabled, principal, user, exists, roles, tokenId } = found;
     return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: expiryOf(found) };
+  }
+
+  async [nodeWallMs](): Promise<number> {
+    const call = this.#begin('whoami', undefined);
+    return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAt(0) })).wallTimeMs;
   }
 
   async unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]> {

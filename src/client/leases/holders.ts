@@ -20,6 +20,13 @@ export function enclosingLocks(): readonly HeldLock[] {
   return context.getStore()?.filter((lock) => running.has(lock)) ?? [];
 }
 
+const cleanUps = new WeakMap<LeaseState, Promise<unknown>>();
+
+/** Makes a closing client wait for `done` before it revokes the lease, as it does for a lock's function. */
+export function revokeAfter(lease: LeaseState, done: Promise<unknown>): void {
+  cleanUps.set(lease, done);
+}
+
 /** Tracks the `withLock` and `lead` functions that are running on one client. */
 export class Holders {
   /** Each promise resolves when the function has returned or thrown. */
@@ -43,11 +50,16 @@ export class Holders {
 
   /**
    * Returns one promise per lease, which resolves when all functions that hold a lock with that lease have
-   * returned. Functions that the caller itself runs inside are omitted.
+   * returned. Functions that the caller itself runs inside are omitted. The promises of `revokeAfter` are
+   * included for the leases in `open`.
    */
-  returnsByLease(): ReadonlyMap<LeaseId, Promise<unknown>> {
+  returnsByLease(open: Iterable<LeaseState>): ReadonlyMap<LeaseId, Promise<unknown>> {
     const own = enclosingLocks();
     const returns = new Map<LeaseId, Promise<unknown>>();
+    for (const lease of open) {
+      const done = cleanUps.get(lease);
+      if (done !== undefined) returns.set(lease.id, done);
+    }
     for (const [lock, returned] of this.#returns) {
       const { id } = lock.lease;
       if (!own.includes(lock)) returns.set(id, Promise.all([returns.get(id), returned]));

@@ -176,7 +176,7 @@ export class Leases {
   async close(): Promise<void> {
     const closed = new KvorumError('CLOSED', 'the client was closed');
     this.#closed = closed;
-    const returns = this.holders.returnsByLease();
+    const returns = this.holders.returnsByLease(this.#open);
     const leases = [...this.#inFlight, ...[...this.#open].map(revocableOf)];
     for (const lease of [...this.#open]) lease.close(closed);
     // End the watches first, because a `withLock` or `lead` function may be waiting for one.

@@ -52,3 +52,36 @@ export function errorRecordOf(error: unknown): ErrorRecord {
     return { name: 'Error', message: 'a value that cannot be printed was thrown' };
   }
 }
+
+/** An error with what is needed to find its origin. */
+export interface ErrorDetails extends ErrorRecord {
+  /** At most 4,000 characters, and 1,000 in a cause. */
+  readonly stack?: string;
+  /** The error's `cause`. The chain has at most three. */
+  readonly cause?: ErrorDetails;
+}
+
+const causesMax = 3;
+
+/** Like `errorRecordOf`, with the stack and the causes. Never throws. */
+export function describeError(error: unknown, depth = 0): ErrorDetails {
+  const record = errorRecordOf(error);
+  try {
+    const { stack, cause } = Object(error) as Record<string, unknown>;
+    // A stack begins with the message, which could otherwise leave no space for the frames.
+    const frames = typeof stack === 'string' ? stack.search(/\n +at /) : -1;
+    const text = frames > 300 ? String(stack).slice(0, 300) + String(stack).slice(frames) : stack;
+    return {
+      ...record,
+      ...(typeof text === 'string' ? { stack: text.slice(0, depth === 0 ? 4_000 : 1_000) } : {}),
+      ...(cause === undefined || depth === causesMax ? {} : { cause: describeError(cause, depth + 1) }),
+    };
+  } catch {
+    return record;
+  }
+}
+
+/** Drops the stack and the causes. */
+export function summarizeError({ name, message, code }: ErrorRecord): ErrorRecord {
+  return code === undefined ? { name, message } : { name, message, code };
+}

@@ -7,17 +7,39 @@ import { toHex } from '../../base/bytes.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { invalid } from '../../client/internal.js';
 
-const sources = new WeakMap<TransactionScope, { readonly parentId: string; count: number }>();
+interface IdSource {
+  readonly parentId: string;
+  readonly onUse: (() => Promise<void> | undefined) | undefined;
+  count: number;
+  stored?: Promise<void> | undefined;
+}
 
-/** Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler. */
-export function deriveIdsFrom(tx: TransactionScope, parentId: string): void {
-  sources.set(tx, { parentId, count: 0 });
+const sources = new WeakMap<TransactionScope, IdSource>();
+
+/**
+ * Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler.
+ * `onUse` is called for each id, and may begin a write that later runs need to derive the same ids.
+ */
+export function deriveIdsFrom(tx: TransactionScope, parentId: string, onUse?: IdSource['onUse']): void {
+  sources.set(tx, { parentId, onUse, count: 0 });
 }
 
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
   const source = tx === undefined ? undefined : sources.get(tx);
-  return source === undefined ? timeOrderedId(kv.clock) : digest(`${source.parentId}\0${source.count++}`);
+  if (source === undefined) return timeOrderedId(kv.clock);
+  source.stored = source.onUse?.();
+  return digest(`${source.parentId}\0${source.count++}`);
+}
+
+/** Resolves once every later run is certain to derive the ids that `tx` has generated. */
+export function untilIdsAreStable(tx: TransactionScope): Promise<void> | undefined {
+  return sources.get(tx)?.stored;
+}
+
+/** Whether `id` is a generated id from the minute before `timeMs`, and so too young to have been reused. */
+export function wasGeneratedAt(id: string, timeMs: number): boolean {
+  return /^[0-9a-f]{32}$/.test(id) && Math.abs(timeMs - parseInt(id.slice(0, timeDigits), 16)) < 60_000;
 }
 
 /** Returns 32 random hexadecimal digits, for ids that are created rarely. */

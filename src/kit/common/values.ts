@@ -75,7 +75,16 @@ export function formatOf<Value = unknown>(
 
 /** Reads the marker that `ValueFormat` writes before values of version 2 and above: NUL, "kv", version. */
 function versionOf(bytes: Uint8Array): number {
-  return bytes[0] === 0 && bytes[1] === 0x6b && bytes[2] === 0x76 ? (bytes[3] ?? 1) : 1;
+  return hasVersionMarker(bytes) ? (bytes[3] ?? 1) : 1;
+}
+
+/** Separates a stored value from its version marker. */
+export function splitVersion(bytes: Uint8Array): { readonly version: number; readonly body: Uint8Array } {
+  return { version: versionOf(bytes), body: hasVersionMarker(bytes) ? bytes.subarray(4) : bytes };
+}
+
+function hasVersionMarker(bytes: Uint8Array): boolean {
+  return bytes.length > 3 && bytes[0] === 0 && bytes[1] === 0x6b && bytes[2] === 0x76;
 }
 
 function withinLimit(operation: string, bytes: Uint8Array): Uint8Array {
@@ -91,7 +100,7 @@ const anything: StandardSchema = {
 const anyJson = formatOf(anything, 'JSON');
 const anyMsgpack = formatOf(anything, 'MessagePack', { codec: 'msgpack' });
 /** No JSON text starts with this byte. */
-const msgpackTag = 1;
+export const msgpackTag = 1;
 
 /**
  * The format of a result that has no schema. `undefined` is stored as no bytes, and other values as JSON or,

@@ -55,7 +55,14 @@ function taskOf(
 
 export function eventTasks(store: LogStore, name: string): EventTasks {
   const tasks = taskOf(store, name, {}, () => false);
-  return { prefix: tasks.prefix, handle: (id) => tasks.handle(id), list: (state) => tasks.list(state) };
+  return {
+    prefix: tasks.prefix,
+    handle: (id) => tasks.handle(id),
+    list: (state) => tasks.list(state),
+    deadLetters: (options) => tasks.deadLetters(options),
+    retryDead: (options) => tasks.retryDead(options),
+    discardDead: (options) => tasks.discardDead(options),
+  };
 }
 
 /**

@@ -155,7 +155,10 @@ export interface Subscription extends Running<SubscriptionStatus> {
 }
 
 /** The tasks of `on`. Each has the id of its event. */
-export type EventTasks<Result = unknown> = Pick<Task<never, Result>, 'prefix' | 'handle' | 'list'>;
+export type EventTasks<Result = unknown> = Pick<
+  Task<never, Result, LogEvent>,
+  'prefix' | 'handle' | 'list' | 'deadLetters' | 'retryDead' | 'discardDead'
+>;
 
 /** A log bound to a transaction. The events exist only if it commits. */
 export interface LogScope<Schemas extends EventSchemas = EventSchemas> {

@@ -1,16 +1,37 @@
-// Inspects, cancels, retries and discards tasks without their schemas, for handles, the CLI and the console.
-// This file has no Node imports.
+// Inspects, cancels, retries, reschedules and discards tasks without their schemas, for handles, the CLI and the
+// HTTP API.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Step } from '../../client/index.js';
+import { describeArgument, invalid } from '../../client/internal.js';
+import { checkOptions } from '../common/arguments.js';
+import { ClusterClock } from '../common/cluster-clock.js';
 import { sendUntilKnown } from '../common/commit.js';
-import { Layout, parseTimedKey, taskStates } from './layout.js';
+import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
+import { inspectTask } from './details.js';
+import { unwrap } from './envelope.js';
+import { hasNeverRun } from './first-run.js';
+import { currentHistory } from './history.js';
+import { firstDependentStep } from './journal.js';
+import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { locate, placeOf, statusOf, type Located, type Place, type TaskReader } from './locate.js';
 import { planRelease, toDelayed, toEnd, toReady, type Move } from './moves.js';
-import { encodeStored, noPayload, parseRecord } from './records.js';
-import type { TaskList, TaskState, TaskStatus } from './types.js';
+import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
+import { checkTime } from './settings.js';
+import type {
+  DeadLetterChanges,
+  DeadLetterOptions,
+  DeadLetterPage,
+  DeadLetterSelection,
+  InspectOptions,
+  RetryTaskOptions,
+  TaskDetails,
+  TaskList,
+  TaskState,
+  TaskStatus,
+} from './types.js';
 
-export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock'>;
+export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock' | 'access'>;
 
 /**
  * The number of tasks in each state. A saga whose undo or confirm step keeps failing ("stuck") has no count of
@@ -40,7 +61,26 @@ export class TaskAdmin {
 
   async status(id: string): Promise<TaskStatus | undefined> {
     const found = await locate(this.#kv, this.#layout, id);
-    return found && statusOf(id, found.record.header, found.place);
+    return found && statusOf(id, found.record, found.place);
+  }
+
+  inspect(id: string, options: InspectOptions = {}): Promise<TaskDetails | undefined> {
+    return inspectTask(this.#kv, this.#layout, id, options);
+  }
+
+  deadLetters(options: DeadLetterOptions = {}): Promise<DeadLetterPage> {
+    return readDeadLetters(this.#kv, this.#layout, options);
+  }
+
+  async retryDead(options: DeadLetterSelection & RetryTaskOptions = {}): Promise<DeadLetterChanges> {
+    const given = checkOptions(options, 'retryDead', [...selectionNames, 'steps']);
+    const steps = checkSteps(given.steps);
+    return changeDeadLetters(this.#kv, this.#layout, given, (id) => this.#retry(id, steps, isDead));
+  }
+
+  async discardDead(options: DeadLetterSelection = {}): Promise<DeadLetterChanges> {
+    const given = checkOptions(options, 'discardDead', selectionNames);
+    return changeDeadLetters(this.#kv, this.#layout, given, (id) => this.#discard(id, isDead));
   }
 
   async counts(): Promise<TaskCounts> {
@@ -101,34 +141,79 @@ export class TaskAdmin {
     });
   }
 
-  retry(id: string): Promise<boolean> {
+  async retry(id: string, options: RetryTaskOptions = {}): Promise<boolean> {
+    return this.#retry(id, checkSteps(checkOptions(options, 'retry', ['steps']).steps), isDeadOrStuck);
+  }
+
+  discard(id: string): Promise<boolean> {
+    return this.#discard(id, isDeadOrStuck);
+  }
+
+  async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
+    const dueMs = checkTime(at);
     const plan = ({ record, place }: Located): Plan => {
-      if (place === undefined || (place.state !== 'dead' && !place.isStuck)) return false;
-      if (place.state === 'delayed') {
-        return { compare: [], success: [{ delete: place.key }, toReady(layout, place.ticket)], isLast: true };
-      }
-      if (place.state !== 'dead') return true;
-      const { hash, key, createdMs, decision, round = 0 } = record.header;
-      const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round };
-      const { holdsKey, waitedAt } = place.ticket;
-      const success = [
-        { delete: place.key },
-        { put: layout.records + id, value: encodeStored(header, record.payload) },
-        toReady(layout, { id, key, holdsKey, waitedAt }),
-      ];
+      if (place?.state !== 'delayed' || !hasNeverRun(place.ticket, record.header)) return false;
+      if (place.key === timedKey(layout.delayed, dueMs, id)) return true;
+      const success = [{ delete: place.key }, ...toDelayed(layout, place.ticket, record, dueMs)];
+      return { compare: [], success, isLast: true };
+    };
+    return this.#apply(id, plan, ({ record }) => record.header.dueMs === dueMs);
+  }
+
+  #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: Place) => boolean): Promise<boolean> {
+    const plan = ({ record, place }: Located): Plan | Promise<Plan> => {
+      if (place === undefined || !applies(place)) return false;
+      if (place.state === 'dead') return this.#revive(record, place, steps);
+      if (place.state !== 'delayed') return true;
+      const success = [{ delete: place.key }, toReady(this.#layout, place.ticket)];
       return { compare: [], success, isLast: true };
     };
     return this.#apply(id, plan, ({ record }) => record.header.outcome !== 'discarded');
   }
 
-  discard(id: string): Promise<boolean> {
+  /** Plans the next round of a dead letter. */
+  async #revive(record: Located['record'], place: Place, steps: RetryTaskOptions['steps']): Promise<Plan> {
+    const layout = this.#layout;
+    const { id, holdsKey, waitedAt, code } = place.ticket;
+    const { hash, key, createdMs, decision, round = 0 } = record.header;
+    const { envelope } = unwrap(record);
+    const history = currentHistory(layout, id, record.header, envelope);
+    const isKept = history !== undefined && envelope?.history !== undefined;
+    const repeatFrom = isKept ? await this.#firstRepeatedStep(id, history, steps) : undefined;
+    const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round, repeatFrom };
+    const success = [
+      { delete: place.key },
+      ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
+      { put: layout.records + id, value: encodeStored(header, record.payload) },
+      toReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
+    ];
+    return { compare: [], success, isLast: true };
+  }
+
+  /** Throws CONFLICT if the history leaves a choice that the caller has not made. */
+  async #firstRepeatedStep(
+    id: string,
+    history: string,
+    choice: RetryTaskOptions['steps'],
+  ): Promise<number | undefined> {
+    if (choice === 'keep') return undefined;
+    const steps: HistoryEntry[] = [];
+    for await (const entry of this.#kv.range({ prefix: history }))
+      steps.push(parseHistoryEntry(entry).header);
+    const index = firstDependentStep(steps);
+    if (index < 0) return undefined;
+    if (choice === 'repeat') return index;
+    const step = steps[index]?.name;
+    const message = `task ${this.#layout.prefix}${id}: step ${JSON.stringify(step)} has finished and was not undone, but an earlier step was; retry with steps set to keep to use its result, or to repeat to run it again under a new id`;
+    throw new KvorumError('CONFLICT', message, { details: { id, step } });
+  }
+
+  #discard(id: string, applies: (place: Place) => boolean): Promise<boolean> {
     return this.#apply(
       id,
       ({ record, place }) =>
-        place?.state === 'dead' || place?.isStuck === true
-          ? this.#end(record, place, 'discarded', [])
-          : false,
+        place !== undefined && applies(place) && this.#end(record, place, 'discarded', []),
       ({ record }) => record.header.outcome === 'discarded',
     );
   }
@@ -144,7 +229,9 @@ export class TaskAdmin {
     ifDeferred: readonly Step[],
   ): Promise<Plan> {
     const layout = this.#layout;
-    const nowMs = Math.floor(this.#kv.clock.wallMs());
+    const clock = ClusterClock.for(this.#kv);
+    await clock.sync();
+    const nowMs = clock.wallMs();
     if (state === 'ready' && ticket.holdsKey === true) {
       // The next task with this ordering key would join the ready queue that this task leaves. One transaction
       // cannot both delete a key and add a sequential key under one prefix, so this task is delayed first.
@@ -160,6 +247,9 @@ export class TaskAdmin {
     ];
     if (state === 'waiting') success.push({ increment: `${layout.keys}${ticket.key}`, by: -1 });
     if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalOf(ticket.id) } });
+    if (currentHistory(layout, ticket.id, record.header, unwrap(record).envelope) !== undefined) {
+      success.push({ delete: { prefix: layout.historiesOf(ticket.id) } });
+    }
     return { compare: release.compare, success, isLast: true };
   }
 
@@ -221,10 +311,18 @@ export class TaskAdmin {
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
       const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.records + id);
-      return record === undefined ? [] : [statusOf(id, parseRecord(record).header, place)];
+      return record === undefined ? [] : [statusOf(id, parseRecord(record), place)];
     };
     return (await Promise.all(page.map(describe))).flat();
   }
+}
+
+const isDead = ({ state }: Place): boolean => state === 'dead';
+const isDeadOrStuck = (place: Place): boolean => isDead(place) || place.isStuck;
+
+function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
+  if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;
+  throw invalid(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
 }
 
 type Source = Place['state'] | 'ended';

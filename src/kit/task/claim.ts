@@ -4,17 +4,23 @@
 
 import { isSameBytes, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Step } from '../../client/index.js';
+import type { Entry, Step } from '../../client/index.js';
 import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
-import type { ErrorRecord } from '../common/errors.js';
+import { wasGeneratedAt } from '../common/ids.js';
+import { taskFormat, unwrap, wrap, type Envelope } from './envelope.js';
 import { interruption } from './errors.js';
+import { currentHistory, historyWrites } from './history.js';
+import { Journal, type StepState } from './journal.js';
+import type { Members } from './members.js';
 import { planRelease, releaseUnwanted, toDelayed, toEnd, toReady, type Move } from './moves.js';
 import {
   encodeStored,
   noPayload,
+  parseHistoryEntry,
   parseJournalEntry,
+  type Failure,
   type JournalEntry,
   type Stored,
   type TaskRecord,
@@ -27,6 +33,10 @@ import type { Queue } from './settings.js';
  * deleted as a range, which costs a scan, because its keys might not fit into one transaction.
  */
 const singleDeletesMax = 64;
+/** How long a task waits when no worker can run it, before one of them checks again. */
+const otherCodeDelayMs = 5_000;
+/** A cluster that does not serve a read within this time counts as unreachable. */
+const probeTimeoutMs = 1_000;
 
 /** What a worker learns from the transaction that claims a task. */
 export interface Claimed {
@@ -39,6 +49,8 @@ export interface Claimed {
   /** The `modRevision` of its key in run/. */
   readonly revision: number;
   readonly isCancelled: boolean;
+  /** No handler has been called for the task. */
+  readonly isFirstRun: boolean;
   /** Why the record could not be read, in which case `record` is a placeholder. */
   readonly corruption?: unknown;
 }
@@ -59,42 +71,119 @@ interface Write extends Move {
 export class Claim {
   readonly ticket: Claimed['ticket'];
   readonly revision: number;
+  /** The input without its envelope. */
   readonly input: Uint8Array;
   readonly corruption: unknown;
-  readonly journal: Stored<JournalEntry>[] = [];
-  /** The journal's entries of the kind `run`. */
-  readonly steps: Stored<JournalEntry>[] = [];
+  readonly journal: Journal;
   record: TaskRecord;
   isCancelled: boolean;
   isLost = false;
   readonly #queue: Queue;
+  readonly #members: Members;
   /** Ends the retries when the worker's session is over. */
   readonly #signal: AbortSignal;
+  readonly #isFirstRun: boolean;
+  #envelope: Envelope | undefined;
+  /** What follows the record's header: the input, in its envelope if it has one. */
+  #payload: Uint8Array;
+  /** The write of the envelope while it is under way. Other writes wait for it. */
+  #wrapping: Promise<void> | undefined;
 
-  constructor(queue: Queue, claimed: Claimed, signal: AbortSignal) {
+  constructor(queue: Queue, members: Members, claimed: Claimed, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
+    const { envelope, input } = unwrap(record);
     this.corruption = claimed.corruption;
     this.#queue = queue;
+    this.#members = members;
     this.#signal = signal;
+    this.#isFirstRun = claimed.isFirstRun && envelope === undefined;
+    this.#envelope = envelope;
+    this.#payload = record.payload;
     this.ticket = ticket;
     this.revision = revision;
     this.record = record.header;
-    this.input = record.payload;
+    this.journal = new Journal(record.header);
+    this.input = input;
     this.isCancelled = isCancelled;
   }
 
   /** The attempt of the current step, or of the handler if it has no steps. */
   get attempt(): number {
-    return this.ticket.attempt - (this.journal.at(-1)?.header.attempt ?? 1) + 1;
+    return this.ticket.attempt - this.journal.firstAttempt + 1;
+  }
+
+  /** The `code` that the task runs with. */
+  get code(): number {
+    if (this.#envelope !== undefined) return this.#envelope.code ?? 1;
+    // A task with a higher code gets its envelope before it runs, so these steps were recorded under code 1.
+    if (this.journal.length > 0) return 1;
+    return this.#isFirstRun ? this.#queue.code : (this.ticket.code ?? 1);
+  }
+
+  /**
+   * What separates the ids that this task generates from those of an earlier task with its id. A task that first
+   * ran under 0.2.0 has none, so that it keeps its ids, and neither has one whose own id cannot have been reused.
+   */
+  get nonce(): string | undefined {
+    if (this.#envelope !== undefined) return this.#envelope.nonce;
+    const { createdMs } = this.record;
+    return this.#isLegacy || wasGeneratedAt(this.ticket.id, createdMs) ? undefined : createdMs.toString(16);
+  }
+
+  get hasNewerFormat(): boolean {
+    return (this.#envelope?.format ?? 0) > taskFormat || this.journal.hasUnknownEntry;
+  }
+
+  get #isLegacy(): boolean {
+    return !this.#isFirstRun && this.ticket.code === undefined && this.#envelope === undefined;
+  }
+
+  /** Whether the task may have steps from an earlier claim. */
+  get mayHaveSteps(): boolean {
+    return this.ticket.isResumed === true || this.#envelope?.history !== undefined;
   }
 
   async loadJournal(): Promise<void> {
     const { kv, layout } = this.#queue;
-    const entries = await this.#retrying(() => kv.range({ prefix: layout.journalOf(this.ticket.id) }).all());
-    for (const entry of entries) this.#remember(parseJournalEntry(entry));
+    if (this.hasNewerFormat) return;
+    const read = (prefix: string | undefined): Promise<Entry[]> =>
+      prefix === undefined ? Promise.resolve([]) : this.#retrying(() => kv.range({ prefix }).all());
+    const [history, entries] = await Promise.all([
+      read(currentHistory(layout, this.ticket.id, this.record, this.#envelope)),
+      read(layout.journalOf(this.ticket.id)),
+    ]);
+    for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.inherit(header, payload);
+    for (const { header, payload } of entries.map(parseJournalEntry)) this.journal.add(header, payload);
   }
 
-  /** Records a finished step, undo or confirm, or the beginning of the first step. */
+  /** Stores the task's `code` and `nonce` in an envelope, unless it has one. Later writes wait for it. */
+  ensureEnvelope(): Promise<void> | undefined {
+    if (this.#envelope !== undefined) return this.#wrapping;
+    const { layout } = this.#queue;
+    const { id } = this.ticket;
+    this.#setEnvelope(undefined);
+    const written = this.#commit({
+      // A copy of this write that arrives late must not overwrite the record's decision.
+      compare: [{ key: layout.journalEntry(id, this.journal.length), exists: false }],
+      success: [{ put: layout.records + id, value: encodeStored(this.record, this.#payload) }],
+      unlessCancelled: false,
+    });
+    const wrapping = written.then(() => void (this.#wrapping = undefined));
+    // The next write reports the failure.
+    wrapping.catch(() => undefined);
+    return (this.#wrapping = wrapping);
+  }
+
+  /** Whether the cluster is out of reach now. */
+  async isCutOff(): Promise<boolean> {
+    const { kv, layout } = this.#queue;
+    return kv.get(layout.running + this.ticket.id, { timeoutMs: probeTimeoutMs }).then(
+      () => false,
+      (error: unknown) => KvorumError.is(error, 'TIMEOUT') || KvorumError.is(error, 'UNAVAILABLE'),
+    );
+  }
+
+  /** Records that a step is about to run, or that its `run`, `undo` or `confirm` has finished. */
   async append(
     entry: Omit<JournalEntry, 'attempt'>,
     payload: Uint8Array,
@@ -102,26 +191,23 @@ export class Claim {
     also: readonly Step[] = [],
     unlessCancelled = this.record.decision === undefined,
   ): Promise<boolean> {
-    const header = { ...entry, attempt: entry.kind === 'begin' ? 1 : this.ticket.attempt };
+    const attempt = entry.kind === 'begin' ? this.journal.firstAttempt : this.ticket.attempt;
+    const header = { ...entry, attempt };
     const key = this.#queue.layout.journalEntry(this.ticket.id, this.journal.length);
     const proof = { put: key, value: encodeStored(header, payload) };
     const compare = [{ key, exists: false }];
     if (!(await this.#commit({ compare, success: [proof, ...also], draft, unlessCancelled, proof })))
       return false;
-    this.#remember({ header, payload });
+    this.journal.add(header, payload);
     return true;
   }
 
   /** Writes the decision of a saga. It comes before the first confirm or undo, and is never changed. */
-  async decide(
-    decision: 'confirm' | 'undo',
-    payload: Uint8Array,
-    error: ErrorRecord | undefined,
-  ): Promise<void> {
+  async decide(decision: 'confirm' | 'undo', payload: Uint8Array, error: Failure | undefined): Promise<void> {
     const record = { ...this.record, decision, error };
     const write = {
       put: this.#queue.layout.records + this.ticket.id,
-      value: encodeStored(record, this.input),
+      value: encodeStored(record, this.#payload),
     };
     await this.append({ kind: 'decision' }, payload, undefined, [write], decision === 'confirm');
     this.record = record;
@@ -131,30 +217,48 @@ export class Claim {
     return this.#end('succeeded', { header: { ...this.record, error: undefined }, payload: result }, draft);
   }
 
-  async endCancelled(error: ErrorRecord | undefined): Promise<void> {
+  async endCancelled(error: Failure | undefined): Promise<void> {
     await this.#end('cancelled', { header: { ...this.record, error }, payload: noPayload });
   }
 
-  /** Makes the task a dead letter, which keeps its input and its ordering key. */
-  async bury(error: ErrorRecord | undefined): Promise<void> {
-    const { kv, layout } = this.#queue;
-    const record = { header: { ...this.record, error }, payload: this.input };
-    const steps = toEnd(layout, this.ticket, record, 'dead', Math.floor(kv.clock.wallMs()));
-    await this.#leave([...steps, ...this.#journalDeletes()], true);
+  /** Makes the task a dead letter, which keeps its input and its ordering key, and `steps` as its history. */
+  async bury(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
+    const { layout, time } = this.#queue;
+    const { id } = this.ticket;
+    const { createdMs, round = 0 } = this.record;
+    const batches = historyWrites(layout, layout.history(id, createdMs, round), steps);
+    const success: Step[] = [...(batches.pop() ?? []), ...this.#journalDeletes()];
+    for (const batch of batches) await this.#commit({ compare: [], success: batch, unlessCancelled: false });
+    const previous = currentHistory(layout, id, this.record, this.#envelope);
+    const isKept = steps.some(({ state }) => state !== 'undone');
+    // A `retry` of 0.2.0 would run kept steps again. The envelope leaves the task to a worker that knows them.
+    if (isKept || previous !== undefined) this.#setEnvelope(isKept ? round : undefined);
+    if (previous !== undefined) success.push({ delete: { prefix: previous } });
+    const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
+    const ticket = { ...this.#nextTicket(true), isResumed: undefined };
+    await this.#leave([...toEnd(layout, ticket, record, 'dead', time.wallMs()), ...success], true);
   }
 
   /** Schedules the next attempt. The task keeps its ordering key. */
   async delay(
     delayMs: number,
-    error: ErrorRecord,
+    error: Failure,
     { isCounted, isStuck }: { readonly isCounted: boolean; readonly isStuck: boolean },
   ): Promise<void> {
-    const { kv, layout } = this.#queue;
-    const ticket = { ...this.#nextTicket(isCounted), stuckAt: isStuck ? this.journal.length : undefined };
-    const header = { ...this.record, error };
-    const dueMs = Math.ceil(kv.clock.wallMs() + delayMs);
-    const steps = toDelayed(layout, ticket, { header, payload: this.input }, dueMs);
-    await this.#leave(steps, !this.isCancelled && this.record.decision === undefined);
+    await this.#wait({ ...this.#nextTicket(isCounted), stuckAt: this.#stuckAt(isStuck) }, error, delayMs);
+  }
+
+  /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
+  async decline(error: Failure, isStuck: boolean): Promise<void> {
+    const next = this.#nextTicket(false);
+    // A task that has not run gets the code of the worker that can run it.
+    const ticket = { ...next, code: this.#isFirstRun && !isStuck ? undefined : next.code };
+    const { declinedBy, isHandedOn } = this.#members.decline({
+      ...ticket,
+      declinedBy: this.ticket.declinedBy,
+    });
+    const declined = { ...ticket, declinedBy, stuckAt: this.#stuckAt(isStuck) };
+    await this.#wait(declined, error, isHandedOn ? undefined : otherCodeDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
@@ -162,21 +266,37 @@ export class Claim {
     await this.#leave([toReady(this.#queue.layout, this.#nextTicket(false))], false);
   }
 
-  #nextTicket(isCounted: boolean): Ticket {
-    const attempt = this.ticket.attempt - (isCounted ? 0 : 1);
-    return { ...this.ticket, attempt, isResumed: true, isOrphan: undefined };
+  /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
+  async #wait(ticket: Ticket, error: Failure, delayMs: number | undefined): Promise<void> {
+    const { layout, time } = this.#queue;
+    const [header, payload] = [{ ...this.record, error }, this.#payload];
+    const steps =
+      delayMs === undefined
+        ? [{ put: layout.records + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
+        : toDelayed(layout, ticket, { header, payload }, time.wallMs() + 1 + delayMs);
+    await this.#leave(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
-  #remember(entry: Stored<JournalEntry>): void {
-    this.journal.push(entry);
-    if (entry.header.kind === 'run') this.steps.push(entry);
+  #stuckAt(isStuck: boolean): number | undefined {
+    return isStuck ? this.journal.length : undefined;
+  }
+
+  #nextTicket(isCounted: boolean): Ticket {
+    const attempt = this.ticket.attempt - (isCounted ? 0 : 1);
+    const code = this.#isLegacy ? undefined : this.code;
+    return { ...this.ticket, attempt, code, isResumed: true, isOrphan: undefined, declinedBy: undefined };
+  }
+
+  #setEnvelope(history: number | undefined): void {
+    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.code, history };
+    this.#payload = wrap({ header: this.record, payload: this.input }, this.#envelope);
   }
 
   #journalDeletes(): Step[] {
     const { layout } = this.#queue;
     const { id } = this.ticket;
     if (this.journal.length > singleDeletesMax) return [{ delete: { prefix: layout.journalOf(id) } }];
-    return this.journal.map((_, at) => ({ delete: layout.journalEntry(id, at) }));
+    return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntry(id, at) }));
   }
 
   async #leave(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
@@ -186,15 +306,17 @@ export class Claim {
 
   async #end(
     outcome: 'succeeded' | 'cancelled',
-    record: Stored<TaskRecord>,
+    { header, payload }: Stored<TaskRecord>,
     draft?: DetachedCommit,
   ): Promise<boolean> {
-    const { kv, layout } = this.#queue;
+    const { kv, layout, time, keepMs } = this.#queue;
     const { ticket } = this;
+    const hasHistory = this.#envelope?.history !== undefined;
     const steps = [
       { delete: layout.running + ticket.id },
       ...(outcome === 'cancelled' ? [{ delete: layout.cancels + ticket.id }] : []),
-      ...toEnd(layout, ticket, record, outcome, Math.floor(kv.clock.wallMs())),
+      ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, time.wallMs()),
+      ...(hasHistory ? [{ delete: { prefix: layout.historiesOf(ticket.id) } }] : []),
       ...this.#journalDeletes(),
     ];
     const plan = (): ReturnType<typeof planRelease> => this.#retrying(() => planRelease(kv, layout, ticket));
@@ -212,6 +334,7 @@ export class Claim {
 
   async #commit({ compare, success, draft, unlessCancelled, proof }: Write): Promise<boolean> {
     const { kv, layout } = this.#queue;
+    if (this.#wrapping !== undefined) await this.#wrapping;
     const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancels + this.ticket.id];
     const transaction = {
       compare: [
@@ -247,7 +370,7 @@ export class Claim {
     return false;
   }
 
-  /** Every write makes one of its own compares false, so it is safe to retry whatever its outcome was. */
+  /** Every write is idempotent or makes one of its own compares false, so it is safe to retry whatever its outcome was. */
   async #retrying<T>(call: () => Promise<T>): Promise<T> {
     const { clock } = this.#queue.kv;
     for (let failures = 1; ; failures++) {

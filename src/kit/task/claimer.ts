@@ -5,8 +5,11 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/index.js';
 import type { Claimed } from './claim.js';
+import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
-import { allLanes, Lanes, needsKey, type Queued } from './lanes.js';
+import { hasNeverRun, isUnclaimed } from './first-run.js';
+import { allLanes, Lanes, needsKey, type Claimable } from './lanes.js';
+import type { Members } from './members.js';
 import { batchMax } from './moves.js';
 import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
@@ -24,35 +27,38 @@ const transactionsMax = 8;
 
 export interface ClaimerHost {
   readonly queue: Queue;
-  readonly workerId: string;
+  readonly members: Members;
   readonly slots: Slots;
   readonly report: (error: unknown) => void;
   readonly onClaimed: (claimed: Claimed, isAlone: boolean) => void;
-  /**
-   * Ends the worker's session (its lease). That requeues any task that the worker has claimed without knowing
-   * it.
-   */
+  /** Ends the worker's session (its lease). */
   readonly fail: (error: unknown) => void;
 }
 
 export class Claimer {
   readonly lanes: Lanes;
+  readonly deferred: DeferredTasks;
+  /** The ids of claims with an unknown outcome. The session ends, and gives back those that were applied. */
+  readonly uncertain = new Set<string>();
   readonly #host: ClaimerHost;
   #ownLanes = allLanes;
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
   #countMax = batchMax;
   #idleSinceMs: number | undefined;
   #surveyAtMs = 0;
+  #haveMembersChanged = false;
   /** The cancellation requests that arrive during a claim, which the claim itself may not have seen. */
   #cancelled: Map<string, number> | undefined;
 
   constructor(host: ClaimerHost) {
     this.#host = host;
-    this.lanes = new Lanes(host.queue, host.report);
+    this.lanes = new Lanes(host.queue, host.report, (ticket) => host.members.accepts(ticket));
+    this.deferred = new DeferredTasks(host.queue, host.members);
   }
 
-  /** Sets this worker's position among the live workers. */
-  setRank(rank: number, workers: number): void {
+  noteMembers(): void {
+    const [rank, workers] = this.#host.members.rank;
+    this.#haveMembersChanged = true;
     const sharers = Math.min(workers, allLanes.length);
     this.#ownLanes = allLanes.filter((lane) => lane % sharers === rank % sharers);
   }
@@ -65,7 +71,21 @@ export class Claimer {
   async claimNext(): Promise<number | undefined> {
     const { slots, queue } = this.#host;
     if (slots.free <= 0) return undefined;
-    const nowMs = queue.kv.clock.nowMs();
+    if (this.#haveMembersChanged) this.lanes.rewind();
+    this.#haveMembersChanged = false;
+    if (!this.deferred.isEmpty) {
+      const deferred = await this.deferred.take(slots.free);
+      await this.#claimAll(
+        deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
+        false,
+      );
+    }
+    const waitMs = slots.free > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
+    return this.deferred.isEmpty ? waitMs : 0;
+  }
+
+  async #claimReady(nowMs: number): Promise<number | undefined> {
+    const { slots } = this.#host;
     let lanes = this.#ownLanes;
     if (this.lanes.mayHaveWork(lanes)) {
       this.#idleSinceMs = undefined;
@@ -82,6 +102,10 @@ export class Claimer {
     const batch = this.lanes.peek(lanes, Math.min(slots.free, transactionsMax * this.#countMax));
     const [first] = batch;
     if (first === undefined) return 0;
+    // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
+    const isSelective = ({ ticket }: Claimable): boolean =>
+      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.members.lowestCode;
+    if (lanes === allLanes && batch.some(isSelective)) this.#surveyAtMs = 0;
     const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
     if (suspectAt === 0 && slots.active.size > 0) {
       this.lanes.reread(first);
@@ -99,7 +123,7 @@ export class Claimer {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
-  async #claimAll(entries: readonly Queued[], isAlone: boolean): Promise<void> {
+  async #claimAll(entries: readonly Claimable[], isAlone: boolean): Promise<void> {
     const batches = splitClaims(entries, this.#countMax);
     this.#cancelled = new Map();
     const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone)));
@@ -111,12 +135,14 @@ export class Claimer {
   }
 
   /** Returns the entries that another worker has taken. */
-  async #claim(batch: readonly Queued[], isAlone: boolean): Promise<Queued[]> {
-    const { queue, workerId, fail } = this.#host;
+  async #claim(batch: readonly Claimable[], isAlone: boolean): Promise<Claimable[]> {
+    const { queue, members, fail } = this.#host;
+    const workerId = members.ownId;
+    const followers = batch.map((entry) => this.lanes.followers(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: queue.layout.workers + workerId, exists: true }],
-        success: batch.map((entry) => this.#stepOf(entry)),
+        success: batch.map((entry, at) => this.#stepOf(entry, followers[at] ?? [])),
       });
       if (!succeeded) {
         fail(leaseLostError());
@@ -124,9 +150,11 @@ export class Claimer {
       }
       this.#countMax = Math.min(batchMax, this.#countMax + 1);
       return batch.filter((entry, at) => {
-        this.lanes.remove(entry);
-        const outcome = results[at]?.transaction;
-        if (outcome?.succeeded !== true) return !wasParked(outcome);
+        const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
+        const hasMoved = outcome?.succeeded === true || wasParked(outcome);
+        // If a follower had left, the entry itself may still be in its lane.
+        if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
+        if (outcome?.succeeded !== true) return !hasMoved;
         const claimed = this.#claimedOf(entry.ticket, outcome.results, revision);
         const isCancelled = claimed.isCancelled || (this.#cancelled?.get(entry.ticket.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
@@ -134,6 +162,7 @@ export class Claimer {
       });
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
+        for (const { ticket } of batch) this.uncertain.add(ticket.id);
         fail(error);
         return [];
       }
@@ -146,10 +175,11 @@ export class Claimer {
 
   /**
    * Builds the step that claims a task if it is still in its lane. If another task holds its ordering key,
-   * the step parks the task instead: it moves it to the wait queue of that key.
+   * the step parks the task instead: it moves it to the wait queue of that key. Either way it parks the
+   * `followers`, so that a long run of one key leaves its lane in a few round trips.
    */
-  #stepOf({ key, ticket }: Queued): Step {
-    const { queue, workerId } = this.#host;
+  #stepOf({ key, ticket }: Claimable, followers: readonly Claimable[]): Step {
+    const { queue, members } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
     const claim = [
@@ -160,40 +190,49 @@ export class Claimer {
       { delete: key },
       {
         put: layout.running + ticket.id,
-        value: encodeTicket({ ...claimedTicket(ticket), worker: workerId }),
+        value: encodeTicket({ ...claimedTicket(ticket, queue.code), worker: members.ownId }),
       },
     ];
     if (!needsKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
     const counter = layout.keys + ticket.key;
-    const park = [
-      { delete: key },
-      { putStamped: layout.waitersOf(ticket.key), value: encodeTicket(ticket) },
-      { increment: counter },
-    ];
+    const waiters = layout.waitersOf(ticket.key);
+    const toWaiters = (entries: readonly Claimable[]): Step[] =>
+      entries.flatMap((entry) => [
+        { delete: entry.key },
+        { putStamped: waiters, value: encodeTicket(entry.ticket) },
+      ]);
+    const count = followers.length + 1;
+    const areQueued = [isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))];
+    const park = [...toWaiters([{ key, ticket }, ...followers]), { increment: counter, by: count }];
     return {
       transaction: {
-        compare: [isQueued, { key: counter, exists: false }],
-        success: [...claim, { put: counter, value: '1' }],
-        failure: [{ transaction: { compare: [isQueued], success: park } }],
+        compare: [...areQueued, { key: counter, exists: false }],
+        success: [...claim, ...toWaiters(followers), { put: counter, value: `${count}` }],
+        failure: [{ transaction: { compare: areQueued, success: park } }],
       },
     };
   }
 
-  #claimedOf(ticket: Ticket, [record, cancel]: readonly StepResult[], revision: number): Claimed {
-    const claimed = { ticket: claimedTicket(ticket), revision, isCancelled: cancel?.entry !== undefined };
-    const keyText = this.#host.queue.layout.records + ticket.id;
+  #claimedOf(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): Claimed {
+    const { code, layout } = this.#host.queue;
+    const claimed = {
+      ticket: claimedTicket(ticket, code),
+      revision,
+      isCancelled: cancel?.entry !== undefined,
+    };
     try {
-      return { ...claimed, record: parseRecord(record?.entry ?? { keyText, value: noPayload }) };
+      const record = parseRecord(stored?.entry ?? { keyText: layout.records + ticket.id, value: noPayload });
+      return { ...claimed, record, isFirstRun: hasNeverRun(ticket, record.header) };
     } catch (corruption) {
       const header = { hash: '', key: ticket.key, createdMs: 0 };
-      return { ...claimed, record: { header, payload: noPayload }, corruption };
+      return { ...claimed, record: { header, payload: noPayload }, isFirstRun: false, corruption };
     }
   }
 }
 
 /** Splits entries into batches that fit the limit of nested transactions. */
-function splitClaims(entries: readonly Queued[], countMax: number): Queued[][] {
-  const batches: Queued[][] = [];
+function splitClaims(entries: readonly Claimable[], countMax: number): Claimable[][] {
+  const batches: Claimable[][] = [];
   let nested = 0;
   for (const entry of entries) {
     // An entry that needs its key uses a second nested transaction.
@@ -208,11 +247,12 @@ function splitClaims(entries: readonly Queued[], countMax: number): Queued[][] {
 }
 
 /** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
-function claimedTicket(ticket: Ticket): Claimed['ticket'] {
+function claimedTicket(ticket: Ticket, ownCode: number): Claimed['ticket'] {
   return {
     ...ticket,
     attempt: (ticket.attempt ?? 0) + 1,
     holdsKey: ticket.key === undefined ? undefined : true,
+    code: isUnclaimed(ticket) ? ownCode : ticket.code,
   };
 }
 

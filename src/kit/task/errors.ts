@@ -1,7 +1,8 @@
-// The error of a task that did not succeed, and the internal errors that end a run.
+// The error of a task that did not succeed, the one that sets the delay of a retry, and the internal errors that end a run.
 
 import { KvorumError } from '../../base/errors.js';
-import { isFatal, type ErrorRecord } from '../common/errors.js';
+import { checkInteger, checkOptions } from '../common/arguments.js';
+import { errorRecordOf, isFatal, type ErrorRecord } from '../common/errors.js';
 
 /** The error of `result` for a task that did not succeed. */
 export class TaskError extends Error {
@@ -21,15 +22,66 @@ export class TaskError extends Error {
   }
 }
 
-/** The steps of the handler differ from those in the journal. */
+const retryBrand = Symbol.for('kvorum.retry');
+const yearMs = 365 * 86_400_000;
+
+/** The options of `Retry`. */
+export interface RetryErrorOptions {
+  /** The delay before the next attempt, from 0 to a year. */
+  readonly afterMs: number;
+  readonly message?: string | undefined;
+  readonly cause?: unknown;
+}
+
+/**
+ * Throw this from a task's handler or step to set the delay before the next attempt, in place of the backoff.
+ * The attempt counts like any other. The constructor throws INVALID_ARGUMENT.
+ *
+ * @example
+ * ```ts
+ * import { Retry } from 'kvorum/kit';
+ *
+ * throw new Retry({ afterMs: 3_600_000, message: 'the hourly limit of the mail service is used up' });
+ * ```
+ */
+export class Retry extends Error {
+  override readonly name: string = 'Retry';
+  readonly afterMs: number;
+
+  constructor(options: RetryErrorOptions) {
+    const { afterMs, message, cause } = checkOptions(options, 'Retry', ['afterMs', 'message', 'cause']);
+    super(
+      message ?? `the handler asked for a retry after ${afterMs} ms`,
+      cause === undefined ? {} : { cause },
+    );
+    this.afterMs = checkInteger(afterMs, 'afterMs', 0, yearMs);
+    Object.defineProperty(this, retryBrand, { value: true });
+  }
+}
+
+/** The delay that a `Retry` asks for, also one from another copy of the package. */
+export function requestedDelayMs(error: unknown): number | undefined {
+  return error instanceof Error && retryBrand in error ? (error as unknown as Retry).afterMs : undefined;
+}
+
+const mismatchAdvice = 'run the earlier code until this task ends, and use the option code to change steps';
+
+/** This worker's handler or schemas do not fit the steps that a saga has recorded. */
 export class JournalMismatch extends Error {
   override readonly name: string = 'JournalMismatch';
 
-  constructor(step: number, recorded: string | undefined, called: string | undefined) {
+  static ofNames(step: number, recorded: string | undefined, called: string | undefined): JournalMismatch {
     const show = (name: string | undefined): string => (name === undefined ? 'none' : JSON.stringify(name));
-    super(
-      `step ${step + 1} is ${show(recorded)} in the journal, but ${show(called)} in the handler; run the earlier code until this task ends, and give incompatible code a new prefix`,
+    return new JournalMismatch(
+      `step ${step + 1} is ${show(recorded)} in the journal, but ${show(called)} in the handler; ${mismatchAdvice}`,
     );
+  }
+
+  static causedBy(cause: unknown): JournalMismatch {
+    if (cause instanceof JournalMismatch) return cause;
+    const reason = errorRecordOf(cause).message.slice(0, 1_000);
+    const message = `the handler or a schema does not fit the steps in the journal: ${reason}; ${mismatchAdvice}`;
+    return new JournalMismatch(message, { cause });
   }
 }
 

@@ -5,21 +5,20 @@ import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
 import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs } from '../common/backoff.js';
-import { errorRecordOf, type ErrorRecord } from '../common/errors.js';
+import { isTransient } from '../common/commit.js';
+import { describeError } from '../common/errors.js';
 import { schemaless } from '../common/values.js';
 import type { Claim } from './claim.js';
-import { interruption, isRetriable, JournalMismatch } from './errors.js';
-import { noPayload } from './records.js';
+import { interruption, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
+import { newerInputMessage } from './first-run.js';
+import type { StepState } from './journal.js';
+import { noPayload, type Failure } from './records.js';
 import { Run, type Calls } from './run.js';
 import type { Queue } from './settings.js';
 import { checkOrFatal, Steps, type Reached } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
 const backoffMsMax = 60_000;
-/**
- * How long a task is delayed when this worker's code cannot handle it, so that another worker can take it.
- */
-const otherCodeDelayMs = 5_000;
 
 /** What an execution needs from its worker. */
 export interface ExecutionHost {
@@ -36,6 +35,8 @@ export class Execution {
   #run: Run | undefined;
   /** The steps to confirm or undo, if a run of the handler has reached all of them. */
   #steps: readonly Reached[] | undefined;
+  /** No further step, undo or confirm begins. */
+  #isDraining = false;
   #isStopping = false;
 
   constructor(host: ExecutionHost, claim: Claim, calls: Calls) {
@@ -51,18 +52,23 @@ export class Execution {
     if (this.claim.record.decision === undefined) this.#run?.abort(interruption('the task was cancelled'));
   }
 
-  /** Aborts the handler. The task is given back, unless the worker has lost its lease. */
-  stop(isLeaseLost: boolean): void {
+  /** Lets the running handler or step finish. If the task has more to do then, it is given back. */
+  drain(): void {
+    this.#isDraining = true;
+  }
+
+  /** Aborts the handler. The task is given back, unless its claim is lost. */
+  stop(reason = 'the worker is stopping'): void {
     this.#isStopping = true;
-    this.claim.isLost ||= isLeaseLost;
-    this.#run?.abort(interruption(isLeaseLost ? 'the worker lost its lease' : 'the worker is stopping'));
+    this.#run?.abort(interruption(reason));
   }
 
   /** Resolves when the task has left this worker. Fails only if the store refuses to move it. */
   async execute(): Promise<void> {
     const { claim } = this;
     try {
-      if (claim.ticket.isResumed === true) await claim.loadJournal();
+      if (claim.mayHaveSteps) await claim.loadJournal();
+      if (claim.hasNewerFormat || claim.code > this.#host.queue.code) return await this.#declineNewerTask();
       if (claim.record.decision === undefined && !(await this.#advance())) return;
       await this.#settle();
     } catch (error) {
@@ -76,8 +82,10 @@ export class Execution {
     try {
       if (claim.isCancelled) return await this.#giveUp(claim.record.error);
       if (claim.corruption !== undefined) return await this.#giveUp(this.#report(claim.corruption));
+      if (this.#hasNewerInput()) return await this.#declineNewerInput().then(() => false);
       if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#exhaustion());
-      if (await this.#deferIfNewer()) return false;
+      // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
+      if (claim.code > 1) await claim.ensureEnvelope();
       return await this.#forward().catch((error: unknown) => this.#afterFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
@@ -89,12 +97,11 @@ export class Execution {
   async #forward(): Promise<boolean> {
     const { claim } = this;
     const run = this.#begin('the handler');
-    const steps = new Steps(claim, run, this.#id);
+    const steps = new Steps(claim, run, this.#id, () => this.#throwIfLeaving());
+    const isContinued = claim.journal.length > 0;
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
       steps.checkReturn();
-      const result = checkOrFatal(() =>
-        this.#host.queue.output.encode('the result of task', this.#id, value),
-      );
+      const result = this.#encodeResult(value, isContinued);
       if (steps.reached.length === 0) {
         const succeeded = claim.succeed(result, draft);
         // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
@@ -113,10 +120,13 @@ export class Execution {
     } catch (error) {
       // Keep the steps that this run reached only if they are all that may need an undo. If the handler threw
       // between steps, an earlier attempt may have started one more step.
-      const hasNoNextStep = run.failure === undefined && claim.ticket.isResumed !== true;
+      const hasNoNextStep = run.failure === undefined && !claim.mayHaveSteps;
       run.abort(error);
       await steps.close();
-      if (hasNoNextStep || steps.reached.length > claim.steps.length) this.#steps = steps.reached;
+      // Code that fits a saga passes its recorded steps, so a failure before that is no reason to undo them.
+      if (!steps.coversJournal) throw JournalMismatch.causedBy(error);
+      if (error instanceof JournalMismatch) this.#steps = undefined;
+      else if (hasNoNextStep || steps.endsInOpenStep) this.#steps = steps.reached;
       throw error;
     } finally {
       run.stopTimer();
@@ -124,42 +134,65 @@ export class Execution {
     }
   }
 
+  /** `isContinued`: steps were recorded before this claim, perhaps by a release with another `output` schema. */
+  #encodeResult(value: unknown, isContinued: boolean): Uint8Array {
+    const { output } = this.#host.queue;
+    return checkOrFatal(() => {
+      try {
+        return output.encode('the result of task', this.#id, value);
+      } catch (error) {
+        const isMismatch = isContinued && output !== schemaless && KvorumError.is(error, 'INVALID_ARGUMENT');
+        throw isMismatch ? JournalMismatch.causedBy(error) : error;
+      }
+    });
+  }
+
   #callHandler(tx: TransactionScope, run: Run, steps: Steps): unknown {
     const { queue, handler } = this.#host;
     const input = checkOrFatal(() => queue.input.decode(this.#id, this.claim.input));
-    const { attempt } = this.claim.ticket;
-    return handler(input, { tx, id: this.#id, attempt, signal: run.signal, step: steps.bind(tx) });
+    const { code, ticket } = this.claim;
+    return handler(input, {
+      tx,
+      id: this.#id,
+      attempt: ticket.attempt,
+      code,
+      signal: run.signal,
+      step: steps.bind(tx),
+    });
   }
 
   async #afterFailure(error: unknown): Promise<boolean> {
     const { claim } = this;
-    if (await this.#leaveIfInterrupted()) return false;
+    if (await this.#leaveIfInterrupted(error)) return false;
     if (claim.isCancelled) return this.#giveUp(claim.record.error);
-    const reason = this.#report(error);
     if (error instanceof JournalMismatch) {
-      await claim.delay(otherCodeDelayMs, reason, { isCounted: false, isStuck: true });
+      await claim.decline(this.#report(error), true);
       return false;
     }
+    const reason = this.#report(error, claim.journal.openStep);
     if (!isRetriable(error) || claim.attempt >= this.#host.queue.attempts) return this.#giveUp(reason);
-    await claim.delay(this.#backoffMs(), reason, { isCounted: true, isStuck: false });
+    await claim.delay(requestedDelayMs(error) ?? this.#backoffMs(), reason, {
+      isCounted: true,
+      isStuck: false,
+    });
     return false;
   }
 
   /** Ends a task that will not succeed. For a saga it decides to undo, and returns true. */
-  async #giveUp(error: ErrorRecord | undefined): Promise<boolean> {
+  async #giveUp(error: Failure | undefined): Promise<boolean> {
     const { claim } = this;
-    if (claim.journal.length === 0) {
-      await this.#endWithoutResult(error);
+    if (!claim.journal.hasSteps) {
+      await this.#endWithoutResult(error, []);
       return false;
     }
     await claim.decide('undo', schemaless.encode('undo', this.#id, error), error);
     return true;
   }
 
-  async #endWithoutResult(error: ErrorRecord | undefined): Promise<void> {
+  async #endWithoutResult(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
     const { claim } = this;
     try {
-      if (!claim.isCancelled) return await claim.bury(error);
+      if (!claim.isCancelled) return await claim.bury(error, steps);
     } catch (cause) {
       if (!claim.isCancelled || claim.isLost) throw cause;
     }
@@ -170,41 +203,55 @@ export class Execution {
   async #settle(): Promise<void> {
     const { claim } = this;
     const { attempts } = this.#host.queue;
-    if (await this.#deferIfNewer()) return;
+    if (this.#hasNewerInput()) return this.#declineNewerInput();
     if (claim.ticket.isOrphan === true && claim.attempt > attempts) {
       // The worker died during the last attempt. Back off, so that an undo that kills its process does not
       // cause a tight crash loop.
       return claim.delay(this.#backoffMs(), this.#exhaustion(), { isCounted: false, isStuck: true });
     }
     const kind = claim.record.decision ?? 'undo';
+    const settled = kind === 'undo' ? 'undone' : 'confirmed';
+    let current: Reached | undefined;
     try {
-      const steps = [...(this.#steps ?? (await this.#replay())).entries()];
-      const finished = new Set(claim.journal.map(({ header }) => (header.kind === kind ? header.step : -1)));
+      const steps = [...(this.#steps ??= await this.#replay()).entries()];
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
-        if (step[kind] !== undefined && !finished.has(index)) await this.#settleStep(kind, index, step);
+        if (step[kind] === undefined || claim.journal.step(index)?.state === settled) continue;
+        current = step;
+        await this.#settleStep(kind, index, step);
       }
     } catch (error) {
-      if (await this.#leaveIfInterrupted()) return;
-      const isMismatch = error instanceof JournalMismatch;
-      const isStuck = isMismatch || !isRetriable(error) || claim.attempt >= attempts;
-      const delayMs = isMismatch ? otherCodeDelayMs : this.#backoffMs();
-      return claim.delay(delayMs, this.#report(error), { isCounted: !isMismatch, isStuck });
+      if (await this.#leaveIfInterrupted(error)) return;
+      if (error instanceof JournalMismatch) return claim.decline(this.#report(error), true);
+      const isStuck = !isRetriable(error) || claim.attempt >= attempts;
+      const delayMs = requestedDelayMs(error) ?? this.#backoffMs();
+      return claim.delay(delayMs, this.#report(error, current?.name), { isCounted: true, isStuck });
     }
-    const decision = claim.journal.find(({ header }) => header.kind === 'decision');
-    if (kind === 'confirm') await claim.succeed(decision?.payload ?? noPayload);
-    else await this.#endWithoutResult(causeOf(decision?.payload));
+    const { decision = noPayload } = claim.journal;
+    if (kind === 'confirm') await claim.succeed(decision);
+    else await this.#endWithoutResult(causeOf(decision), this.#history(this.#steps));
+  }
+
+  /** The steps that the dead letter of an undone saga keeps. */
+  #history(reached: readonly Reached[]): StepState[] {
+    const { journal, ticket } = this.claim;
+    const steps = journal.all();
+    // A worker of 0.2.0 may have begun the next step without recording that.
+    const next = ticket.isResumed === true ? reached[steps.length] : undefined;
+    if (next === undefined) return steps;
+    return [...steps, { name: next.name, round: journal.roundAt(steps.length), state: 'begun' }];
   }
 
   /** Runs the handler only to learn its steps. It stops at the first step that is not recorded. */
   async #replay(): Promise<readonly Reached[]> {
     const run = this.#begin('the handler');
-    const steps = new Steps(this.claim, run, this.#id);
+    const steps = new Steps(this.claim, run, this.#id, () => this.#throwIfLeaving());
     try {
       await run.draft(this.#id, (tx) => this.#callHandler(tx, run, steps));
       steps.checkReturn();
     } catch (error) {
       run.abort(error);
-      if (this.#isStopping || error instanceof JournalMismatch || !steps.coversJournal) throw error;
+      if (this.#isStopping) throw error;
+      if (error instanceof JournalMismatch || !steps.coversJournal) throw JournalMismatch.causedBy(error);
     } finally {
       run.stopTimer();
       await steps.close();
@@ -215,11 +262,11 @@ export class Execution {
   async #settleStep(kind: 'undo' | 'confirm', index: number, step: Reached): Promise<void> {
     const { claim } = this;
     const { id, name } = step;
-    const recorded = claim.steps[index];
+    const recorded = claim.journal.step(index)?.result;
     const done = recorded !== undefined;
     const run = this.#begin(`the ${kind} of step ${JSON.stringify(name)}`);
     const call = (tx: TransactionScope): unknown => {
-      const result = schemaless.decode(id, recorded?.payload ?? noPayload);
+      const result = schemaless.decode(id, recorded ?? noPayload);
       const context = { tx, id, attempt: claim.attempt, signal: run.signal, done, result };
       return step[kind]?.(context as UndoContext<unknown>);
     };
@@ -236,38 +283,57 @@ export class Execution {
   }
 
   #begin(what: string): Run {
-    if (this.#isStopping) throw interruption('the worker is stopping');
-    this.#run = new Run(this.#host.queue, this.#calls);
+    this.#throwIfLeaving();
+    this.#run = new Run(this.#host.queue, this.#calls, this.claim);
     this.#run.startTimer(what);
     return this.#run;
   }
 
-  /** Returns true if the failure is the worker's and not the task's. */
-  async #leaveIfInterrupted(): Promise<boolean> {
-    if (this.claim.isLost) return true;
-    if (!this.#isStopping) return false;
-    await this.claim.giveBack();
+  #throwIfLeaving(): void {
+    this.#isStopping ||= this.#isDraining;
+    if (this.#isStopping) throw interruption('the worker is stopping');
+  }
+
+  /** Returns true if the failure is the worker's or the cluster's, and not the task's. */
+  async #leaveIfInterrupted(error: unknown): Promise<boolean> {
+    const { claim } = this;
+    if (claim.isLost) return true;
+    const mayBeOutage = isTransient(error) || (error instanceof Error && isTransient(error.cause));
+    if (!this.#isStopping && (claim.isCancelled || !mayBeOutage || !(await claim.isCutOff()))) return false;
+    await claim.giveBack();
     return true;
   }
 
-  async #deferIfNewer(): Promise<boolean> {
-    if (!this.#host.queue.input.isNewer(this.claim.input)) return false;
-    const message =
-      'the input has a newer version or type than this worker knows; it waits for a newer worker';
+  #hasNewerInput(): boolean {
+    return this.#host.queue.input.isNewer(this.claim.input);
+  }
+
+  #declineNewerInput(): Promise<void> {
+    return this.claim.decline(this.#report(new KvorumError('INVALID_VALUE', newerInputMessage)), false);
+  }
+
+  async #declineNewerTask(): Promise<void> {
+    const { claim } = this;
+    const message = claim.hasNewerFormat
+      ? 'the task was written by a later release of kvorum; it waits for a worker of that release'
+      : `the task needs code ${claim.code}, but this worker has ${this.#host.queue.code}; it waits for a newer worker`;
     const reason = this.#report(new KvorumError('INVALID_VALUE', message));
-    await this.claim.delay(otherCodeDelayMs, reason, { isCounted: false, isStuck: false });
-    return true;
+    await claim.decline(reason, false).catch((error: unknown) => {
+      // The write found a cancellation request, which is left to the newer worker too.
+      if (claim.isLost || !claim.isCancelled) throw error;
+      return claim.decline(reason, false);
+    });
   }
 
   /** The error to record for a task that has no attempts left, and whose last attempt recorded no error. */
-  #exhaustion(): ErrorRecord {
+  #exhaustion(): Failure {
     const { deaths = 0, attempt } = this.claim.ticket;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;
-    return this.#report(new Error(message));
+    return this.#report(new Error(message), this.claim.journal.openStep);
   }
 
-  #report(cause: unknown): ErrorRecord {
-    const record = errorRecordOf(cause);
+  #report(cause: unknown, step?: string): Failure {
+    const record = { ...describeError(cause), ...(step === undefined ? {} : { step }) };
     this.#host.report(
       new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }),
     );
@@ -281,6 +347,6 @@ export class Execution {
 }
 
 /** The error that caused an undo. The record's own error may be that of a later, failed undo. */
-function causeOf(payload: Uint8Array = noPayload): ErrorRecord | undefined {
-  return schemaless.decode('', payload) as ErrorRecord | undefined;
+function causeOf(payload: Uint8Array): Failure | undefined {
+  return schemaless.decode('', payload) as Failure | undefined;
 }

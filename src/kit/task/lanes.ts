@@ -7,6 +7,8 @@ import { parseTicket, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
 
 const pageSize = 64;
+/** With this many buffered tasks behind its first, an ordering key is busy. */
+const followersMin = 8;
 
 interface Lane {
   readonly prefix: string;
@@ -15,13 +17,20 @@ interface Lane {
   buffer: Queued[];
   /** The lane may have entries from `from` on. */
   mayHaveMore: boolean;
+  /** The first key that was passed over because its task is left to other workers. */
+  skippedFrom?: string | undefined;
+}
+
+/** A task, and the key from which a claim takes it. */
+export interface Claimable {
+  readonly key: string;
+  readonly ticket: Ticket;
+  readonly lane?: Lane;
 }
 
 /** A ready task. */
-export interface Queued {
-  readonly key: string;
+export interface Queued extends Claimable {
   readonly stamp: string;
-  readonly ticket: Ticket;
   readonly lane: Lane;
 }
 
@@ -35,9 +44,11 @@ export function needsKey(ticket: Ticket): ticket is Ticket & { readonly key: str
 export class Lanes {
   readonly #queue: Queue;
   readonly #report: (error: unknown) => void;
+  readonly #accepts: (ticket: Ticket) => boolean;
   readonly #lanes: readonly Lane[];
 
-  constructor(queue: Queue, report: (error: unknown) => void) {
+  constructor(queue: Queue, report: (error: unknown) => void, accepts: (ticket: Ticket) => boolean) {
+    this.#accepts = accepts;
     this.#queue = queue;
     this.#report = report;
     this.#lanes = allLanes.map((index) => {
@@ -90,14 +101,36 @@ export class Lanes {
     return batch;
   }
 
+  /** The buffered entries that wait behind `entry` for its ordering key, if that key is busy. */
+  followers({ key, ticket, lane }: Claimable): Queued[] {
+    if (lane === undefined || !needsKey(ticket)) return [];
+    const later = lane.buffer.filter(
+      (other) => other.ticket.key === ticket.key && needsKey(other.ticket) && other.key > key,
+    );
+    return later.length < followersMin ? [] : later;
+  }
+
   /** Forgets an entry that has left its lane. */
-  remove(entry: Queued): void {
-    const at = entry.lane.buffer.indexOf(entry);
-    if (at >= 0) entry.lane.buffer.splice(at, 1);
+  remove({ key, lane }: Claimable): void {
+    const at = lane?.buffer.findIndex((entry) => entry.key === key) ?? -1;
+    if (at >= 0) lane?.buffer.splice(at, 1);
+  }
+
+  /** Reads the entries again that were passed over. It must not be called during a read or a claim. */
+  rewind(): void {
+    for (const lane of this.#lanes) {
+      if (lane.skippedFrom === undefined) continue;
+      const first = lane.buffer[0]?.key ?? lane.from;
+      lane.from = first < lane.skippedFrom ? first : lane.skippedFrom;
+      lane.buffer = [];
+      lane.mayHaveMore = true;
+      lane.skippedFrom = undefined;
+    }
   }
 
   /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
-  reread({ lane }: Queued): void {
+  reread({ lane }: Claimable): void {
+    if (lane === undefined) return;
     const [first] = lane.buffer;
     if (first === undefined) return;
     lane.from = first.key;
@@ -123,7 +156,9 @@ export class Lanes {
     for (const entry of entries) {
       const key = entry.keyText;
       try {
-        lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket: parseTicket(entry), lane });
+        const ticket = parseTicket(entry);
+        if (this.#accepts(ticket)) lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket, lane });
+        else lane.skippedFrom ??= key;
         last = key;
       } catch (error) {
         this.#report(error);

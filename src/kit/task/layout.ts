@@ -8,6 +8,7 @@
 //   dead/<id>            dead letter
 //   x/<time><id>         ended; deleted with the record after `keepMs`
 //   j/<id>\0<n>          the journal of a saga
+//   h/<id>\0<tag>/<n>    its history: the steps as they were when it became a dead letter
 //   cancel/<id>          a cancellation request
 //   k/<key>              the number of tasks that hold or wait for an ordering key
 //   w/<worker>           a live worker; the only key with a lease
@@ -70,6 +71,7 @@ export class Layout {
   readonly running: string;
   readonly dead: string;
   readonly ended: string;
+  readonly histories: string;
   readonly cancels: string;
   readonly keys: string;
   readonly workers: string;
@@ -83,6 +85,7 @@ export class Layout {
     this.running = `${prefix}run/`;
     this.dead = `${prefix}dead/`;
     this.ended = `${prefix}x/`;
+    this.histories = `${prefix}h/`;
     this.cancels = `${prefix}cancel/`;
     this.keys = `${prefix}k/`;
     this.workers = `${prefix}w/`;
@@ -110,5 +113,19 @@ export class Layout {
 
   journalEntry(id: string, index: number): string {
     return this.journalOf(id) + hex(index, 4);
+  }
+
+  /** The prefix of every history under an id. */
+  historiesOf(id: string): string {
+    return `${this.histories}${id}\0`;
+  }
+
+  /** The prefix of one round's history. The creation time separates tasks that have had the same id. */
+  history(id: string, createdMs: number, round: number): string {
+    return `${this.historiesOf(id)}${createdMs}.${round}/`;
+  }
+
+  historyEntry(history: string, index: number): string {
+    return history + hex(index, 4);
   }
 }

@@ -2,6 +2,9 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
+import { summarizeError } from '../common/errors.js';
+import { unwrap } from './envelope.js';
+import { hasNeverRun } from './first-run.js';
 import { endOf, firstStampOf, timedKey, type Layout } from './layout.js';
 import { parseRecord, parseTicket, type Stored, type TaskRecord, type Ticket } from './records.js';
 import type { TaskStatus } from './types.js';
@@ -20,6 +23,8 @@ export interface Place {
 export interface Located {
   readonly record: Stored<TaskRecord>;
   readonly recordRevision: number;
+  /** The revision of the reads. */
+  readonly revision: number;
   /** `undefined` once the task has ended. */
   readonly place: Place | undefined;
 }
@@ -30,7 +35,7 @@ export async function locate(kv: TaskReader, layout: Layout, id: string): Promis
   if (entry === undefined) return undefined;
   const record = parseRecord(entry);
   const { outcome, dueMs, key } = record.header;
-  const found = { record, recordRevision: entry.modRevision };
+  const found = { record, recordRevision: entry.modRevision, revision };
   if (outcome !== undefined && outcome !== 'dead') return { ...found, place: undefined };
   const named: [Place['state'], string][] = [
     outcome === 'dead' ? ['dead', layout.dead + id] : ['running', layout.running + id],
@@ -83,7 +88,8 @@ export async function placeOf(
   return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
 }
 
-export function statusOf(id: string, record: TaskRecord, place: Place | undefined): TaskStatus {
+export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | undefined): TaskStatus {
+  const record = stored.header;
   const { key, createdMs, endedMs, decision, error } = record;
   const optional = {
     key,
@@ -91,7 +97,9 @@ export function statusOf(id: string, record: TaskRecord, place: Place | undefine
     endedMs,
     worker: place?.ticket.worker,
     decision,
-    error,
+    error: error && summarizeError(error),
+    failedStep: error?.step,
+    code: place && codeOf(stored, place.ticket),
   };
   return {
     id,
@@ -100,4 +108,8 @@ export function statusOf(id: string, record: TaskRecord, place: Place | undefine
     createdMs,
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
   };
+}
+
+function codeOf(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
+  return unwrap(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }

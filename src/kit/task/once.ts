@@ -5,6 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
 import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
+import { ClusterClock } from '../common/cluster-clock.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
@@ -53,7 +54,8 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
   checkClient(kv, 'once');
   const layout = new Layout(checkPrefix(prefix));
   const keepMs = checkKeepMs(checkOptions(options, 'once', ['keepMs']).keepMs ?? kitLimits.keepMsDefault);
-  const sweepIfDue = backgroundSweeps(kv, new Sweeper(kv, layout, keepMs));
+  const time = ClusterClock.for(kv);
+  const sweepIfDue = backgroundSweeps(kv, new Sweeper(kv, layout, () => keepMs));
 
   async function apply(
     tx: TransactionScope,
@@ -61,10 +63,11 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     hash: string,
     fn: TransactionFunction<unknown>,
   ): Promise<Uint8Array> {
-    const entry = await tx.get(layout.records + id);
+    // The deadline and signal of the transaction end this wait too.
+    const [entry] = await Promise.all([tx.get(layout.records + id), time.sync()]);
     if (entry !== undefined) {
       const { header, payload } = parseRecord(entry);
-      const expiredKey = expiredKeyOf(layout, id, header, kv.clock.wallMs() - keepMs);
+      const expiredKey = expiredKeyOf(layout, id, header, time.wallMs() - keepMs);
       if (expiredKey !== undefined) tx.delete(expiredKey);
       else if (header.hash === hash) return payload;
       else {
@@ -73,7 +76,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
       }
     }
     const payload = schemaless.encode('the result of once', layout.prefix + id, await fn(tx));
-    const nowMs = Math.floor(kv.clock.wallMs());
+    const nowMs = time.wallMs();
     const record = { header: { hash, createdMs: nowMs }, payload };
     for (const { put, value } of toEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
     return payload;

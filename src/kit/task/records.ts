@@ -2,7 +2,7 @@
 // file has no Node imports, so a browser can use it.
 
 import { KvorumError } from '../../base/errors.js';
-import type { ErrorRecord } from '../common/errors.js';
+import type { ErrorDetails } from '../common/errors.js';
 
 /**
  * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
@@ -29,13 +29,23 @@ export interface Ticket {
   /** The length of its journal when it got stuck. It is stuck until the journal grows. */
   readonly stuckAt?: number | undefined;
   readonly worker?: string | undefined;
+  /** The `code` that it runs with. Absent before its first run, and if a worker of 0.2.0 ran it first. */
+  readonly code?: number | undefined;
+  /** The workers that claimed it and found that they cannot run it. */
+  readonly declinedBy?: readonly string[] | undefined;
+}
+
+/** An error as a task stores it. */
+export interface Failure extends ErrorDetails {
+  /** The name of the step in which it occurred. */
+  readonly step?: string | undefined;
 }
 
 export type Outcome = 'succeeded' | 'cancelled' | 'discarded' | 'dead';
 
 /**
- * The header of a task's record. The payload that follows it is the input; after success it is the result,
- * and after a cancel or discard it is empty.
+ * The header of a task's record. The payload that follows it is the input, perhaps in an envelope;
+ * after success it is the result, and after a cancel or discard it is empty.
  */
 export interface TaskRecord {
   /** The fingerprint of the input. */
@@ -47,14 +57,19 @@ export interface TaskRecord {
   /** How many times it was retried after it had been undone. */
   readonly round?: number | undefined;
   readonly decision?: 'confirm' | 'undo' | undefined;
-  readonly error?: ErrorRecord | undefined;
+  /** From this index on, the finished steps in its history run again. */
+  readonly repeatFrom?: number | undefined;
+  readonly error?: Failure | undefined;
   readonly outcome?: Outcome | undefined;
   readonly endedMs?: number | undefined;
   readonly attempts?: number | undefined;
+  /** The `keepMs` of the worker that ended it. */
+  readonly keepMs?: number | undefined;
 }
 
 /**
- * - `begin`: the first step is about to run, so a failure from here on must be undone.
+ * - `begin`: a step is about to run, so it may take effect from here on. Workers of 0.2.0 write it only for
+ *   the first step, and without `step`.
  * - `run`: a step has finished. The payload is its result.
  * - `decision`: written with the record's decision. The payload is the handler's result or error.
  * - `undo`, `confirm`: that function of a step has finished.
@@ -65,6 +80,14 @@ export interface JournalEntry {
   readonly name?: string | undefined;
   /** The ticket's `attempt` from which the attempts of the next step count. */
   readonly attempt: number;
+}
+
+/** A step in the history of a saga. The payload of a `done` step is its result. */
+export interface HistoryEntry {
+  readonly state: 'begun' | 'done' | 'undone';
+  readonly name: string;
+  /** The round in the step's id. */
+  readonly round: number;
 }
 
 export interface Stored<Header> {
@@ -88,7 +111,10 @@ export function encodeTicket(ticket: Ticket): string {
   return JSON.stringify(ticket);
 }
 
-export function encodeStored(header: TaskRecord | JournalEntry, payload: Uint8Array): string | Uint8Array {
+export function encodeStored(
+  header: TaskRecord | JournalEntry | HistoryEntry,
+  payload: Uint8Array,
+): string | Uint8Array {
   const json = JSON.stringify(header);
   if (payload.length === 0) return json;
   const head = encoder.encode(`${json}\n`);
@@ -109,6 +135,10 @@ export function parseRecord(entry: StoredEntry): Stored<TaskRecord> {
 
 export function parseJournalEntry(entry: StoredEntry): Stored<JournalEntry> {
   return parse(entry, 'kind');
+}
+
+export function parseHistoryEntry(entry: StoredEntry): Stored<HistoryEntry> {
+  return parse(entry, 'state');
 }
 
 function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): Stored<Header> {

@@ -1,4 +1,4 @@
-// Requeues the tasks that dead workers had claimed. Any worker may do this at any time. Each transaction
+// Requeues the tasks that are claimed although no worker runs them. If their worker is dead, any worker may do this at any time. Each transaction
 // compares the claim, and worker ids are never reused, so a dead owner cannot return.
 
 import type { Step } from '../../client/index.js';
@@ -28,4 +28,24 @@ export async function requeueOrphans({ kv, layout }: Queue, report: (error: unkn
   }
   for (let at = 0; at < steps.length; at += batchMax)
     await kv.txn({ success: steps.slice(at, at + batchMax) });
+}
+
+/** Gives back those of `ids` that a worker has claimed without learning it. They never ran, so no attempt counts. */
+export async function releaseUnknownClaims(
+  { kv, layout }: Queue,
+  workerId: string,
+  ids: ReadonlySet<string>,
+): Promise<void> {
+  const all = [...ids];
+  for (let at = 0; at < all.length; at += batchMax) {
+    const claims = await kv.getMany(all.slice(at, at + batchMax).map((id) => layout.running + id));
+    const steps = claims.flatMap((claim): Step[] => {
+      const ticket = claim && parseTicket(claim);
+      if (claim === undefined || ticket?.worker !== workerId) return [];
+      const { keyText: key, modRevision } = claim;
+      const ready = toReady(layout, { ...ticket, attempt: (ticket.attempt ?? 1) - 1, isResumed: true });
+      return [{ transaction: { compare: [{ key, modRevision }], success: [{ delete: key }, ready] } }];
+    });
+    if (steps.length > 0) await kv.txn({ success: steps });
+  }
 }

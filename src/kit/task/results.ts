@@ -5,6 +5,7 @@ import type { CallOptions } from '../../client/index.js';
 import { signalOf, timeoutOf, WaitScope } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { isTransient } from '../common/commit.js';
+import { summarizeError } from '../common/errors.js';
 import { Wakeup } from '../common/wakeup.js';
 import { TaskError } from './errors.js';
 import { parseTimedKey } from './layout.js';
@@ -72,7 +73,12 @@ export class Results {
         const { header, payload } = parseRecord(entry);
         if (header.outcome === 'succeeded') return output.decode(entry.keyText, payload);
         if (header.outcome !== undefined)
-          throw new TaskError(layout.prefix, id, header.outcome, header.error);
+          throw new TaskError(
+            layout.prefix,
+            id,
+            header.outcome,
+            header.error && summarizeError(header.error),
+          );
       }
       await scope.race(wakeup.wait(entry === 'unavailable' ? retryDelayMs : undefined));
     }

@@ -21,6 +21,13 @@ export interface Calls {
   finish(): void;
 }
 
+/** What the ids that user code generates depend on, besides the id of that code. */
+export interface IdSource {
+  readonly nonce: string | undefined;
+  /** Stores the nonce. */
+  ensureEnvelope(): Promise<void> | undefined;
+}
+
 interface Drafted<T> {
   readonly result: T;
   readonly draft: DetachedCommit;
@@ -31,6 +38,7 @@ interface Drafted<T> {
 export class Run {
   readonly #queue: Queue;
   readonly #calls: Calls;
+  readonly #ids: IdSource;
   readonly #controller = new AbortController();
   #what = 'the handler';
   #deadlineMs = 0;
@@ -38,7 +46,8 @@ export class Run {
   /** The first reason to abort. */
   failure: { readonly error: unknown } | undefined;
 
-  constructor(queue: Queue, calls: Calls) {
+  constructor(queue: Queue, calls: Calls, ids: IdSource) {
+    this.#ids = ids;
     this.#queue = queue;
     this.#calls = calls;
   }
@@ -73,7 +82,10 @@ export class Run {
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
   async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<Drafted<T>> {
     const call = async (tx: TransactionScope): Promise<Drafted<T>> => {
-      deriveIdsFrom(tx, id);
+      const { nonce } = this.#ids;
+      if (nonce === undefined) deriveIdsFrom(tx, id);
+      else
+        deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#ids.ensureEnvelope()));
       const control = controlOf(tx);
       const draft = control.detach();
       this.#calls.begin();

@@ -4,107 +4,163 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Lease, WatchEvent } from '../../client/index.js';
+import { revokeAfter } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
+import { isTransient } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { Wakeup } from '../common/wakeup.js';
 import { Claim } from './claim.js';
 import { Claimer } from './claimer.js';
+import { taskFormat } from './envelope.js';
 import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
+import { sweepHistories } from './history.js';
+import { Members, readWorkers, type Registration } from './members.js';
 import { watchKeys } from './notifications.js';
-import { requeueOrphans } from './recovery.js';
+import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
 import { Scheduler } from './scheduler.js';
 import type { Slots } from './slots.js';
+import { StallDetector } from './stalls.js';
 import { Sweeper } from './sweeper.js';
 
-/** How long a stopping worker lets its handlers run, so that those which are about to return can commit. */
-const graceMs = 100;
-/** How long a stopping worker tries to give its tasks back. The rest is requeued when its lease ends. */
-const giveBackMs = 5_000;
+/** How long a closing worker tries to give its tasks back. The rest is requeued when its lease ends. */
+const giveBackMs = 3_000;
+const revokeTimeoutMs = 1_000;
+const clockSyncIntervalMs = 10_000;
+const historySweepIntervalMs = 3_600_000;
 
 /** Does some work, and returns how long to wait before the next call; `undefined` waits for a wakeup. */
 type Job = () => Promise<number | undefined> | undefined;
 
 export class Session {
+  /** The session ended because the cluster was out of reach. */
+  hasLostContact = false;
   readonly #host: ExecutionHost;
   readonly #slots: Slots;
   readonly #lease: Lease;
-  readonly #id: string;
+  readonly #members: Members;
   readonly #claimer: Claimer;
   readonly #scheduler: Scheduler;
-  readonly #wakeups: Readonly<Record<'claim' | 'members' | 'schedule' | 'sweep', Wakeup>>;
+  readonly #wakeups: Readonly<
+    Record<'claim' | 'members' | 'schedule' | 'sweep' | 'histories' | 'clock', Wakeup>
+  >;
+  /** Aborts when the session stops claiming. */
+  readonly #draining = new AbortController();
   /** Aborts when the session begins to end. */
   readonly #ending = new AbortController();
   /** Aborts when claims may no longer retry their writes. */
   readonly #ended = new AbortController();
-  /**
-   * Whether this worker has the lowest id. Only that worker makes delayed tasks ready and deletes expired
-   * records, since two at once would only waste work.
-   */
-  #isFirst = false;
+  /** Aborts when the worker or its client is closed, which limits the wait for the cluster. */
+  readonly #closing = new AbortController();
+  /** The monotonic time before which it requeues no tasks of other workers. */
+  readonly #recoverAtMs: number;
+  /** The claiming loop, the only one that the end of the session waits for. */
+  #claiming: Promise<void> | undefined;
   #needsRecovery = false;
   /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */
   #gaps = 0;
   #gapsChecked = 0;
 
-  constructor(host: ExecutionHost, slots: Slots, lease: Lease) {
+  constructor(host: ExecutionHost, slots: Slots, lease: Lease, recoveryDelayMs: number) {
     const { queue, report } = host;
+    const members = new Members(newId(queue.kv), queue.code);
     this.#host = host;
     this.#slots = slots;
     this.#lease = lease;
-    this.#id = newId(queue.kv);
+    this.#members = members;
+    this.#recoverAtMs = queue.kv.clock.nowMs() + recoveryDelayMs;
     this.#scheduler = new Scheduler(queue);
     const wakeup = (): Wakeup => new Wakeup(queue.kv.clock);
-    this.#wakeups = { claim: wakeup(), members: wakeup(), schedule: wakeup(), sweep: wakeup() };
+    this.#wakeups = {
+      claim: wakeup(),
+      members: wakeup(),
+      schedule: wakeup(),
+      sweep: wakeup(),
+      histories: wakeup(),
+      clock: wakeup(),
+    };
     const fail = (error: unknown): void => this.end(error);
     this.#claimer = new Claimer({
       queue,
-      workerId: this.#id,
+      members,
       slots,
       report,
       fail,
       onClaimed: (claimed, isAlone) => {
-        const claim = new Claim(queue, claimed, this.#ended.signal);
-        slots.start(claim, { isAlone, isStopped: this.#ending.signal.aborted }, fail);
+        const claim = new Claim(queue, members, claimed, this.#ended.signal);
+        slots.start(claim, { isAlone, isStopped: this.#draining.signal.aborted }, fail);
       },
     });
   }
 
-  /** Ends the session. The first reason becomes the result of `run`. */
+  /** Stops claiming, and ends the session with `reason` once its tasks have left. The lease is still renewed. */
+  drain(reason: unknown): void {
+    this.#closing.abort();
+    if (this.#draining.signal.aborted) return;
+    this.#draining.abort();
+    this.#wakeups.claim.notify();
+    for (const execution of this.#slots.active.keys()) execution.drain();
+    // The other workers take over its lanes. Without this write they only do so a little later.
+    if (this.#slots.taken > 0) this.#register(true).catch(() => undefined);
+    void this.#untilIdle().then(() => this.end(reason));
+  }
+
+  /** Ends the session, and aborts its handlers. The first reason becomes the result of `run`. */
   end(reason: unknown): void {
+    if (KvorumError.is(reason, 'CLOSED')) this.#closing.abort();
     if (this.#ending.signal.aborted) return;
+    this.#draining.abort();
     this.#ending.abort(reason);
     for (const wakeup of Object.values(this.#wakeups)) wakeup.notify();
   }
 
   /** Runs until the session ends, and returns the reason. `onWorking` is called once the worker is registered. */
   async run(onWorking: () => void): Promise<unknown> {
-    const { kv, layout } = this.#host.queue;
-    const { signal } = this.#ending;
-    const ending = new Promise((resolve) => signal.addEventListener('abort', resolve));
-    this.#lease.signal.addEventListener('abort', () => {
-      this.end(leaseLostError());
-      this.#stopAll();
-      this.#ended.abort();
-    });
+    const lease = this.#lease;
+    const stalls = new StallDetector(this.#host.queue.kv.clock, lease.ttlMs);
+    void untilAborted(lease.signal).then(() =>
+      this.end(KvorumError.is(lease.signal.reason, 'CLOSED') ? lease.signal.reason : leaseLostError()),
+    );
+    revokeAfter(lease, untilAborted(this.#ended.signal));
     this.#slots.onChange = () => this.#wakeups.claim.notify();
-    let claiming: Promise<void> | undefined;
     try {
-      await kv.put(layout.workers + this.#id, '', { lease: this.#lease, signal });
+      await this.#register(false);
       onWorking();
-      claiming = this.#startLoops();
-      await ending;
+      this.#startLoops();
+      await untilAborted(this.#ending.signal);
     } catch (error) {
       this.end(error);
     }
-    await this.#giveBack(claiming);
-    return signal.reason;
+    const reason: unknown = this.#ending.signal.reason;
+    const isLeaseLost = !lease.isAlive && !KvorumError.is(lease.signal.reason, 'CLOSED');
+    // After a stall the tasks stay claimed, and their attempts count as they do when a worker dies.
+    const isAbandoned = isLeaseLost && stalls.hasStalled;
+    stalls.stop();
+    this.hasLostContact = !isAbandoned && (isLeaseLost || isTransient(reason));
+    for (const execution of this.#slots.active.keys()) {
+      execution.claim.isLost ||= isAbandoned;
+      execution.stop(isLeaseLost ? 'the worker lost its lease' : undefined);
+    }
+    await this.#giveBack(reason);
+    await lease.revoke({ timeoutMs: revokeTimeoutMs }).catch(() => undefined);
+    return reason;
   }
 
-  /** Returns the promise of the claiming loop, the only one that the end of the session waits for. */
-  #startLoops(): Promise<void> {
-    const { kv, layout, keepMs } = this.#host.queue;
-    const { claim, members, schedule, sweep } = this.#wakeups;
+  async #register(isClosing: boolean): Promise<void> {
+    const { kv, layout, code, keepMs } = this.#host.queue;
+    const registration: Registration = {
+      format: taskFormat,
+      code,
+      keepMs,
+      isClosing: isClosing || undefined,
+    };
+    const options = { lease: this.#lease, signal: this.#ending.signal };
+    await kv.put(layout.workers + this.#members.ownId, JSON.stringify(registration), options);
+  }
+
+  #startLoops(): void {
+    const { kv, layout, keepMs, time } = this.#host.queue;
+    const { claim, members, schedule, sweep, histories, clock } = this.#wakeups;
     const watches = [
       {
         prefixes: [layout.ready, layout.delayed, layout.cancels],
@@ -121,16 +177,31 @@ export class Session {
     for (const wanted of watches) {
       watchKeys(kv, wanted, this.#ending.signal).catch((error: unknown) => this.end(error));
     }
-    const sweeper = new Sweeper(kv, layout, keepMs);
+    const sweeper = new Sweeper(kv, layout, () => this.#members.keepMs ?? keepMs);
+    const ifFirst =
+      (job: Job): Job =>
+      () =>
+        this.#members.isFirst ? job() : undefined;
     void this.#repeat(members, () => this.#updateMembers());
-    void this.#repeat(schedule, () => (this.#isFirst ? this.#scheduler.moveDue() : undefined));
-    void this.#repeat(sweep, () => (this.#isFirst ? sweeper.sweep() : undefined));
-    return this.#repeat(claim, () => (this.#gaps > 0 ? this.#claimNext() : undefined));
+    void this.#repeat(clock, () => time.sync().then(() => clockSyncIntervalMs));
+    void this.#repeat(
+      schedule,
+      ifFirst(() => this.#scheduler.moveDue()),
+    );
+    void this.#repeat(
+      sweep,
+      ifFirst(() => sweeper.sweep()),
+    );
+    void this.#repeat(
+      histories,
+      ifFirst(() => sweepHistories(kv, layout, this.#ending.signal).then(() => historySweepIntervalMs)),
+    );
+    const claimNext: Job = () => (this.#gaps > 0 ? this.#claimNext() : undefined);
+    this.#claiming = this.#repeat(claim, claimNext, this.#draining.signal);
   }
 
-  async #repeat(wakeup: Wakeup, job: Job): Promise<void> {
+  async #repeat(wakeup: Wakeup, job: Job, signal = this.#ending.signal): Promise<void> {
     const { clock } = this.#host.queue.kv;
-    const { signal } = this.#ending;
     for (let failures = 0; !signal.aborted;) {
       try {
         const waitMs = await job();
@@ -160,6 +231,8 @@ export class Session {
     } else if (keyText.startsWith(delayed)) {
       this.#scheduler.noteAdded(keyText);
       this.#wakeups.schedule.notify();
+      this.#claimer.deferred.noteDelayed(keyText);
+      if (!this.#claimer.deferred.isEmpty) this.#wakeups.claim.notify();
     } else {
       this.#onCancel(keyText.slice(cancels.length), revision);
     }
@@ -191,38 +264,66 @@ export class Session {
     return this.#claimer.claimNext();
   }
 
-  async #updateMembers(): Promise<undefined> {
+  async #updateMembers(): Promise<number | undefined> {
     const { queue, report } = this.#host;
-    const workers = await queue.kv.range({ prefix: queue.layout.workers, keysOnly: true }).all();
-    const rank = workers.findIndex(({ keyText }) => keyText === queue.layout.workers + this.#id);
-    if (rank < 0) {
+    const workers = await readWorkers(queue.kv, queue.layout);
+    if (!workers.some(({ id }) => id === this.#members.ownId)) {
       this.end(leaseLostError());
-      return;
+      return undefined;
     }
-    this.#claimer.setRank(rank, workers.length);
-    this.#isFirst = rank === 0;
+    const wasFirst = this.#members.isFirst;
+    this.#members.update(workers);
+    this.#claimer.noteMembers();
     for (const name of ['claim', 'schedule', 'sweep'] as const) this.#wakeups[name].notify();
-    if (!this.#needsRecovery) return;
+    if (!wasFirst) this.#wakeups.histories.notify();
+    if (!this.#needsRecovery) return undefined;
+    const waitMs = this.#recoverAtMs - queue.kv.clock.nowMs();
+    if (waitMs > 0) return waitMs;
     this.#needsRecovery = false;
     await requeueOrphans(queue, report).catch((error: unknown) => {
       this.#needsRecovery = true;
       throw error;
     });
+    return undefined;
   }
 
-  async #giveBack(claiming: Promise<void> | undefined): Promise<void> {
+  async #untilIdle(): Promise<void> {
+    await this.#claiming;
+    await Promise.all(this.#slots.active.values());
+  }
+
+  /**
+   * Waits until every claim is given back, for as long as an outage lasts unless the worker is closed. The cluster
+   * hardly counts time without a leader against a lease, so the claims are normally still there when it returns.
+   */
+  async #giveBack(reason: unknown): Promise<void> {
+    const { queue, report } = this.#host;
     const { signal } = this.#ended;
-    const givenBack = Promise.resolve(claiming).then(() => Promise.all(this.#slots.active.values()));
-    const within = (ms: number): Promise<unknown> =>
-      Promise.race([givenBack, this.#host.queue.kv.clock.sleep(ms, { signal }).catch(() => undefined)]);
-    await within(graceMs);
-    this.#stopAll();
-    await within(giveBackMs);
+    const givenBack = this.#untilIdle().then(() => this.#releaseUnknownClaims());
+    const cancelReport = queue.kv.clock.setTimer(giveBackMs, (isClosed) => {
+      if (!isClosed && !this.#closing.signal.aborted) report(reason);
+    });
+    const timeUp = untilAborted(this.#closing.signal).then(() =>
+      queue.kv.clock.sleep(giveBackMs, { signal }),
+    );
+    await Promise.race([givenBack, timeUp.catch(() => undefined)]);
+    cancelReport();
     this.#ended.abort();
-    await this.#lease.revoke({ timeoutMs: giveBackMs }).catch(() => undefined);
   }
 
-  #stopAll(): void {
-    for (const execution of this.#slots.active.keys()) execution.stop(!this.#lease.isAlive);
+  async #releaseUnknownClaims(): Promise<void> {
+    const { queue } = this.#host;
+    do {
+      try {
+        return await releaseUnknownClaims(queue, this.#members.ownId, this.#claimer.uncertain);
+      } catch (error) {
+        if (!isTransient(error)) return;
+      }
+    } while (await pause(queue.kv.clock, 100, this.#ended.signal));
   }
+}
+
+function untilAborted(signal: AbortSignal): Promise<unknown> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => signal.addEventListener('abort', resolve));
 }

@@ -1,10 +1,12 @@
 // Validates the options of a task, and bundles what all parts of one queue share.
 
 import type { Kvorum } from '../../client/index.js';
+import { describeArgument, invalid } from '../../client/internal.js';
 import { checkInteger, checkKeepMs } from '../common/arguments.js';
+import type { ClusterClock } from '../common/cluster-clock.js';
 import { kitLimits } from '../common/limits.js';
 import type { Format } from '../common/values.js';
-import type { Layout } from './layout.js';
+import { timeMsMax, type Layout } from './layout.js';
 import type { RetryOptions, WorkOptions } from './types.js';
 
 export type RetrySettings = Readonly<Record<keyof RetryOptions, number>>;
@@ -18,6 +20,9 @@ export interface Formats {
 export interface Queue extends Formats, RetrySettings {
   readonly kv: Kvorum;
   readonly layout: Layout;
+  readonly code: number;
+  /** The clock of every time that is stored or compared with a stored one. */
+  readonly time: ClusterClock;
 }
 
 export const retryOptionNames = ['attempts', 'timeoutMs', 'backoffMs', 'keepMs'] as const;
@@ -38,4 +43,15 @@ export function workSettingsOf({ parallel = 1, ttlMs = 10_000 }: WorkOptions): W
     parallel: checkInteger(parallel, 'parallel', 1, 10_000),
     ttlMs: checkInteger(ttlMs, 'ttlMs', 1_000, 86_400_000),
   };
+}
+
+export function checkCode(code: unknown = 1): number {
+  return checkInteger(code, 'code', 1, 1_000_000_000);
+}
+
+/** Validates the time of a task, and returns it in whole Unix milliseconds. */
+export function checkTime(at: unknown): number {
+  const timeMs = at instanceof Date ? at.getTime() : at;
+  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= timeMsMax) return Math.ceil(timeMs);
+  throw invalid(`at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`);
 }

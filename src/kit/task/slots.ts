@@ -63,7 +63,7 @@ export class Slots {
       },
     });
     if (isAlone) this.#alone = execution;
-    if (isStopped) execution.stop(false);
+    if (isStopped) execution.stop();
     const left = (): void => {
       this.active.delete(execution);
       this.#finishing.delete(execution);

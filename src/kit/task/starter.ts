@@ -3,14 +3,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
-import { describeArgument, invalid } from '../../client/internal.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { sendUntilKnown } from '../common/commit.js';
-import { fingerprint, newId } from '../common/ids.js';
-import { timeMsMax } from './layout.js';
+import { fingerprint, newId, untilIdsAreStable } from '../common/ids.js';
+import { kitLimits } from '../common/limits.js';
+import { longestKeepMs, readWorkers } from './members.js';
 import { toDelayed, toReady } from './moves.js';
 import { encodeStored, parseRecord } from './records.js';
-import type { Queue } from './settings.js';
+import { checkTime, type Queue } from './settings.js';
 import { checkStamps } from './stamps.js';
 import { expiredKeyOf } from './sweeper.js';
 import type { StartOptions } from './types.js';
@@ -43,47 +43,59 @@ export class Starter {
     return {
       id,
       key: given.key === undefined ? undefined : checkName(given.key, 'key'),
-      dueMs: given.at === undefined ? undefined : timeOf(given.at),
+      dueMs: given.at === undefined ? undefined : checkTime(given.at),
       input: input.encode('start', layout.prefix + id, value),
       hash: fingerprint(value),
     };
   }
 
-  async start(task: NewTask): Promise<void> {
+  /** Returns whether it created the task. */
+  async start(task: NewTask): Promise<boolean> {
     const { kv, layout } = this.#queue;
-    await this.#checkStamps();
+    await this.#getReady(task);
     const key = layout.records + task.id;
     let replaced: { modRevision: number; endedKey: string } | undefined;
     for (;;) {
+      const createdMs = Math.floor(kv.clock.wallMs());
+      const steps = this.#stepsOf(task, createdMs);
       const transaction = {
         compare: [{ key, modRevision: replaced?.modRevision ?? 0 }],
-        success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...this.#stepsOf(task)],
+        success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...steps],
         failure: [{ get: key }],
       };
-      const { response } = await sendUntilKnown(kv, () => kv.txn(transaction));
-      if (response.succeeded) return;
+      const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn(transaction));
+      if (response.succeeded) return true;
       const existing = response.results[0]?.entry;
-      const endedKey = existing && this.#expiredKeyOf(task, existing);
-      if (existing !== undefined && endedKey === undefined) return;
+      const endedKey = existing && (await this.#expiredKeyOf(task, existing));
+      if (existing !== undefined && endedKey === undefined) {
+        // After a lost response, the record may be the one that this call wrote.
+        return isRepeat && parseRecord(existing).header.createdMs === createdMs;
+      }
       replaced =
         existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
     }
   }
 
-  startIn(tx: TransactionScope, task: NewTask): Promise<void> {
+  startIn(tx: TransactionScope, task: NewTask): Promise<boolean> {
     const key = this.#queue.layout.records + task.id;
     const starts = startsInScope.get(tx) ?? { keys: new Set(), last: Promise.resolve() };
     startsInScope.set(tx, starts);
     // A second start of the same id must read after the first has written.
     const isRepeat = starts.keys.has(key);
     starts.keys.add(key);
-    const ready = Promise.all([isRepeat ? undefined : tx.get(key), starts.last, this.#checkStamps()]);
+    const ready = Promise.all([
+      isRepeat ? undefined : tx.get(key),
+      starts.last,
+      this.#getReady(task),
+      untilIdsAreStable(tx),
+    ]);
     const started = ready.then(async ([early]) => {
       const existing = isRepeat ? await tx.get(key) : early;
-      const endedKey = existing && this.#expiredKeyOf(task, existing);
-      if (existing !== undefined && endedKey === undefined) return;
+      const endedKey = existing && (await this.#expiredKeyOf(task, existing));
+      if (existing !== undefined && endedKey === undefined) return false;
       if (endedKey !== undefined) tx.delete(endedKey);
       this.write(tx, task);
+      return true;
     });
     starts.last = started.catch(() => undefined);
     return started;
@@ -91,7 +103,7 @@ export class Starter {
 
   /** Writes a task whose id the caller knows to be free. */
   write(tx: TransactionScope, task: NewTask): void {
-    for (const step of this.#stepsOf(task)) {
+    for (const step of this.#stepsOf(task, Math.floor(this.#queue.kv.clock.wallMs()))) {
       if ('put' in step) tx.put(step.put, step.value);
       else tx.putStamped(step.putStamped, step.value);
     }
@@ -101,22 +113,35 @@ export class Starter {
    * If the record has expired, returns the task's key in the index of ended tasks. Throws CONFLICT if the
    * record is live and has other input.
    */
-  #expiredKeyOf({ id, hash }: NewTask, existing: Entry): string | undefined {
-    const { kv, layout, keepMs } = this.#queue;
+  async #expiredKeyOf({ id, hash }: NewTask, existing: Entry): Promise<string | undefined> {
+    const { kv, layout, time } = this.#queue;
     const { header } = parseRecord(existing);
-    const expiredKey = expiredKeyOf(layout, id, header, kv.clock.wallMs() - keepMs);
-    if (expiredKey !== undefined || header.hash === hash) return expiredKey;
+    if (header.endedMs !== undefined) await time.sync();
+    const expiredKeyAfter = (keepMs: number): string | undefined =>
+      expiredKeyOf(layout, id, header, time.wallMs() - keepMs);
+    if (expiredKeyAfter(Math.min(kitLimits.keepMsMin, this.#queue.keepMs)) !== undefined) {
+      // The workers' `keepMs` applies. This process's own serves only if no worker has left one.
+      const keepMs = longestKeepMs(await readWorkers(kv, layout)) ?? header.keepMs ?? this.#queue.keepMs;
+      const expiredKey = expiredKeyAfter(keepMs);
+      if (expiredKey !== undefined) return expiredKey;
+    }
+    if (header.hash === hash) return undefined;
     const message = `task ${layout.prefix}${id} was started with other input; use a new id for new work`;
     throw new KvorumError('CONFLICT', message, { details: { id } });
   }
 
-  #stepsOf({ id, key, dueMs, input, hash }: NewTask): (PutStep | PutStampedStep)[] {
-    const { kv, layout } = this.#queue;
-    const header = { hash, key, createdMs: Math.floor(kv.clock.wallMs()) };
-    if (dueMs !== undefined && dueMs > header.createdMs) {
+  #stepsOf({ id, key, dueMs, input, hash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
+    const { layout, time } = this.#queue;
+    const header = { hash, key, createdMs };
+    if (dueMs !== undefined && dueMs > time.wallMs()) {
       return toDelayed(layout, { id, key }, { header, payload: input }, dueMs);
     }
     return [{ put: layout.records + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
+  }
+
+  #getReady({ dueMs }: NewTask): Promise<unknown> {
+    const checked = this.#checkStamps();
+    return dueMs === undefined ? checked : Promise.all([checked, this.#queue.time.sync()]);
   }
 
   #checkStamps(): Promise<void> {
@@ -125,10 +150,4 @@ export class Starter {
       throw error;
     }));
   }
-}
-
-function timeOf(at: unknown): number {
-  const timeMs = at instanceof Date ? at.getTime() : at;
-  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= timeMsMax) return Math.ceil(timeMs);
-  throw invalid(`at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`);
 }

@@ -9,6 +9,7 @@ import { Fatal } from '../common/errors.js';
 import { schemaless } from '../common/values.js';
 import type { Claim } from './claim.js';
 import { interruption, JournalMismatch } from './errors.js';
+import { stepId } from './journal.js';
 import { noPayload } from './records.js';
 import type { Run } from './run.js';
 import type { StepDefinition } from './types.js';
@@ -37,12 +38,14 @@ export class Steps {
   readonly #claim: Claim;
   readonly #run: Run;
   readonly #taskId: string;
+  readonly #beforeStep: () => void;
   #handlerTx: TransactionScope | undefined;
   #pending: Promise<unknown> | undefined;
   #isClosed = false;
 
-  /** `taskId` is the `id` of the handler's context. */
-  constructor(claim: Claim, run: Run, taskId: string) {
+  /** `taskId` is the `id` of the handler's context. `beforeStep` throws if no further step may run. */
+  constructor(claim: Claim, run: Run, taskId: string, beforeStep: () => void) {
+    this.#beforeStep = beforeStep;
     this.#claim = claim;
     this.#run = run;
     this.#taskId = taskId;
@@ -64,13 +67,19 @@ export class Steps {
     if (this.#pending !== undefined)
       throw new Fatal('the handler returned while a step ran; await every step');
     if (this.reached.length > 0) this.#checkHandlerTx();
-    const missed = this.#recordedName(this.reached.length);
-    if (missed !== undefined) throw new JournalMismatch(this.reached.length, missed, undefined);
+    const count = this.reached.length;
+    if (!this.coversJournal)
+      throw JournalMismatch.ofNames(count, this.#claim.journal.nameAt(count), undefined);
   }
 
-  /** Whether the handler has reached every step that the journal names. */
+  /** Whether the handler has reached every step that the journal requires. */
   get coversJournal(): boolean {
-    return this.#recordedName(this.reached.length) === undefined;
+    return !this.#claim.journal.requiresMoreThan(this.reached.length);
+  }
+
+  /** Whether the last step that the handler has reached has no result. */
+  get endsInOpenStep(): boolean {
+    return this.reached.length > 0 && this.#resultAt(this.reached.length - 1) === undefined;
   }
 
   /** Rejects further steps, and waits for a commit in flight, so that the claim's journal is up to date. */
@@ -85,15 +94,16 @@ export class Steps {
     try {
       const index = this.reached.length;
       const step = this.#reach(name, definition);
-      if (this.#claim.steps[index] === undefined) {
+      if (this.#resultAt(index) === undefined) {
         if (this.#claim.record.decision !== undefined) throw interruption('the task is being undone');
+        this.#beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
         this.#pending = Promise.resolve().then(() => this.#execute(index, step));
         await this.#pending;
         this.#pending = undefined;
       }
       // Even the first run gets the stored result, so that every run sees the same value.
-      return schemaless.decode(step.id, this.#claim.steps[index]?.payload ?? noPayload);
+      return schemaless.decode(step.id, this.#resultAt(index) ?? noPayload);
     } catch (error) {
       this.#run.abort(error);
       throw error;
@@ -109,23 +119,28 @@ export class Steps {
       throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
     this.#checkHandlerTx();
     const checked = checkOrFatal(() => checkStep(name, definition));
-    const recorded = this.#recordedName(index);
-    const { decision, round = 0 } = this.#claim.record;
-    if (recorded !== name && (recorded !== undefined || decision === 'confirm')) {
-      throw new JournalMismatch(index, recorded, name);
+    const { journal, record } = this.#claim;
+    const recorded = journal.nameAt(index);
+    if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
+      throw JournalMismatch.ofNames(index, recorded, name);
     }
-    const step = { ...checked, name, id: `${this.#taskId}#${round}.${index}.${name}` };
+    const step = {
+      ...checked,
+      name,
+      id: stepId(this.#taskId, index, { name, round: journal.roundAt(index) }),
+    };
     this.reached.push(step);
     return step;
   }
 
-  async #execute(index: number, { name, id, run, undo }: Reached): Promise<void> {
+  async #execute(index: number, { name, id, run }: Reached): Promise<void> {
     const claim = this.#claim;
     this.#run.throwIfAborted();
-    // Without a journal, another worker could not know that there is a step to undo.
-    if (undo !== undefined && claim.journal.length === 0) {
+    // The next worker must know that this step may have taken effect, to undo it or to repeat it under this id.
+    const begun = claim.journal.step(index);
+    if (begun === undefined || begun.isInherited === true) {
       this.#run.stopTimer();
-      await claim.append({ kind: 'begin', name }, noPayload);
+      await claim.append({ kind: 'begin', step: index, name }, noPayload);
     }
     this.#run.startTimer(`step ${JSON.stringify(name)}`);
     await this.#run.untilCommitted(
@@ -139,8 +154,8 @@ export class Steps {
     this.#run.startTimer('the handler');
   }
 
-  #recordedName(index: number): string | undefined {
-    return (index === 0 ? this.#claim.journal[0] : this.#claim.steps[index])?.header.name;
+  #resultAt(index: number): Uint8Array | undefined {
+    return this.#claim.journal.step(index)?.result;
   }
 
   #checkHandlerTx(): void {

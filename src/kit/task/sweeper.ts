@@ -1,6 +1,7 @@
 // Deletes the records of tasks and of `once` calls that ended more than `keepMs` ago.
 
 import type { Kvorum } from '../../client/index.js';
+import { ClusterClock } from '../common/cluster-clock.js';
 import { endOf, parseTimedKey, timedKey, type Layout } from './layout.js';
 import type { TaskRecord } from './records.js';
 
@@ -25,11 +26,11 @@ export function expiredKeyOf(
 export class Sweeper {
   readonly #kv: Kvorum;
   readonly #layout: Layout;
-  readonly #keepMs: number;
+  readonly #keepMs: () => number;
   #fromMs = 0;
   #restartAtMs = 0;
 
-  constructor(kv: Kvorum, layout: Layout, keepMs: number) {
+  constructor(kv: Kvorum, layout: Layout, keepMs: () => number) {
     this.#kv = kv;
     this.#layout = layout;
     this.#keepMs = keepMs;
@@ -41,7 +42,9 @@ export class Sweeper {
     const { clock } = this.#kv;
     if (clock.nowMs() >= this.#restartAtMs)
       [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
-    const expiredAtMs = clock.wallMs() - this.#keepMs;
+    const time = ClusterClock.for(this.#kv);
+    await time.sync();
+    const expiredAtMs = time.wallMs() - this.#keepMs();
     const page = {
       start: timedKey(ended, this.#fromMs),
       end: endOf(ended),
@@ -69,6 +72,6 @@ export class Sweeper {
     const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
     if (nextMs <= expiredAtMs) return 0;
     // Wait at most `keepMs`, because a record that is written from now on can expire that soon.
-    return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs);
+    return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs());
   }
 }

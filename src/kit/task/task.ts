@@ -3,12 +3,16 @@
 import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
 import { checkClient } from '../common/client-check.js';
+import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
 import { formatOf, schemaless, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
+import { unwrap } from './envelope.js';
 import { Layout } from './layout.js';
+import { parseRecord } from './records.js';
 import { Results } from './results.js';
 import {
+  checkCode,
   retryOptionNames,
   retrySettingsOf,
   workOptionNames,
@@ -19,7 +23,13 @@ import {
 } from './settings.js';
 import { Starter } from './starter.js';
 import type {
+  DeadLetterChanges,
+  DeadLetterOptions,
+  DeadLetterPage,
+  DeadLetterSelection,
   Handle,
+  RetryTaskOptions,
+  StartedHandle,
   StartOptions,
   Task,
   TaskHandler,
@@ -59,13 +69,13 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
   SpecValue<Input>,
   Output extends ValueSpec ? SpecInput<Output> : unknown
 > {
-  const names = ['input', 'output', 'codec', 'version', 'upgrade', ...retryOptionNames] as const;
-  const { input, output, codec, version, upgrade, ...retries } = checkOptions(options, 'task', names);
+  const names = ['input', 'output', 'codec', 'version', 'upgrade', 'code', ...retryOptionNames] as const;
+  const { input, output, codec, version, upgrade, code, ...retries } = checkOptions(options, 'task', names);
   const formats = {
     input: formatOf(input, 'input', { codec, version, upgrade }),
     output: output === undefined ? schemaless : formatOf(output, 'output', { codec }),
   };
-  return new OpenTask(checkClient(kv, 'task'), checkPrefix(prefix), formats, retrySettingsOf(retries));
+  return new OpenTask(checkClient(kv, 'task'), checkPrefix(prefix), formats, retrySettingsOf(retries), code);
 }
 
 export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output = Result> implements Task<
@@ -80,26 +90,33 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
   readonly #starter: Starter;
   readonly #results: Results;
 
-  constructor(kv: Kvorum, prefix: string, formats: Formats, settings: RetrySettings) {
+  constructor(kv: Kvorum, prefix: string, formats: Formats, settings: RetrySettings, code?: number) {
     this.prefix = prefix;
-    this.#queue = { kv, layout: new Layout(prefix), ...formats, ...settings };
+    this.#queue = {
+      kv,
+      layout: new Layout(prefix),
+      code: checkCode(code),
+      time: ClusterClock.for(kv),
+      ...formats,
+      ...settings,
+    };
     this.#admin = new TaskAdmin(kv, prefix);
     this.#starter = new Starter(this.#queue);
     this.#results = new Results(this.#queue);
   }
 
-  async start(input: Input, options: StartOptions = {}): Promise<Handle<Result>> {
+  async start(input: Input, options: StartOptions = {}): Promise<StartedHandle<Result, Value>> {
     const prepared = this.#starter.prepare(input, options);
-    await this.#starter.start(prepared);
-    return this.handle(prepared.id);
+    const isNew = await this.#starter.start(prepared);
+    return Object.assign(this.handle(prepared.id), { isNew });
   }
 
-  in(tx: TransactionScope): TaskScope<Input, Result> {
+  in(tx: TransactionScope): TaskScope<Input, Result, Value> {
     return {
       start: async (input, options = {}) => {
         const prepared = this.#starter.prepare(input, options, tx);
-        await this.#starter.startIn(tx, prepared);
-        return this.handle(prepared.id);
+        const isNew = await this.#starter.startIn(tx, prepared);
+        return Object.assign(this.handle(prepared.id), { isNew });
       },
     };
   }
@@ -116,14 +133,17 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
     this.#starter.write(tx, { id, key, dueMs: undefined, input, hash: '' });
   }
 
-  handle(id: string): Handle<Result> {
+  handle(id: string): Handle<Result, Value> {
     checkName(id, 'id');
     return {
       id,
       status: () => this.#admin.status(id),
+      inspect: (options) => this.#admin.inspect(id, options),
+      input: () => this.#readInput(id),
       result: (options = {}) => this.#results.wait(id, options) as Promise<Result>,
       cancel: () => this.#admin.cancel(id),
-      retry: () => this.#admin.retry(id),
+      retry: (options) => this.#admin.retry(id, options),
+      reschedule: (at) => this.#admin.reschedule(id, at),
       discard: () => this.#admin.discard(id),
     };
   }
@@ -139,5 +159,25 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
 
   list(state: TaskState): TaskList {
     return this.#admin.list(state);
+  }
+
+  deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage> {
+    return this.#admin.deadLetters(options);
+  }
+
+  retryDead(options?: DeadLetterSelection & RetryTaskOptions): Promise<DeadLetterChanges> {
+    return this.#admin.retryDead(options);
+  }
+
+  discardDead(options?: DeadLetterSelection): Promise<DeadLetterChanges> {
+    return this.#admin.discardDead(options);
+  }
+
+  async #readInput(id: string): Promise<Value | undefined> {
+    const { kv, layout, input } = this.#queue;
+    const entry = await kv.get(layout.records + id);
+    const record = entry && parseRecord(entry);
+    if (record === undefined || (record.header.outcome ?? 'dead') !== 'dead') return undefined;
+    return input.decode(layout.prefix + id, unwrap(record).input) as Value;
   }
 }

@@ -2,7 +2,7 @@
 
 import type { CallOptions, Codec, CodecName, TransactionScope } from '../../client/index.js';
 import type { HandlerContext } from '../common/context.js';
-import type { ErrorRecord } from '../common/errors.js';
+import type { ErrorDetails, ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';
 import type { ValueSpec } from '../common/values.js';
 
@@ -14,7 +14,10 @@ export interface RetryOptions {
   readonly timeoutMs?: number | undefined;
   /** The delay before the second attempt. It doubles with each attempt, up to a minute. Default 1,000. */
   readonly backoffMs?: number | undefined;
-  /** How long a finished task's id and result are kept. At least 600,000; default one day. */
+  /**
+   * How long a finished task's id and result are kept. The longest value among the workers applies. At least
+   * 600,000; default one day.
+   */
   readonly keepMs?: number | undefined;
 }
 
@@ -33,6 +36,11 @@ export interface TaskOptions<
   readonly version?: number | undefined;
   /** Converts an input of an earlier `version`, as in a collection. */
   readonly upgrade?: ((old: unknown, version: number) => unknown) | undefined;
+  /**
+   * The version of the handler. A task keeps the `code` of the worker that first ran it, and only workers with
+   * at least that number continue it. 1 to 1,000,000,000; default 1.
+   */
+  readonly code?: number | undefined;
 }
 
 /** The options of `start`. */
@@ -58,7 +66,7 @@ export interface WorkOptions {
  * - `delayed`: waits for its `at`, or for its next attempt.
  * - `waiting`: waits for an earlier task with the same ordering key.
  * - `running`: a worker has claimed it.
- * - `stuck`: a saga whose steps differ from its journal, or whose `undo` or `confirm` keeps failing.
+ * - `stuck`: a saga that the workers' code or schemas do not fit, or whose `undo` or `confirm` keeps failing.
  * - `dead`: it failed permanently, and is kept as a dead letter until `retry` or `discard`.
  * - `succeeded`, `cancelled`, `discarded`: it has ended, and is deleted after `keepMs`.
  */
@@ -83,13 +91,117 @@ export interface TaskStatus {
   readonly decision?: 'confirm' | 'undo' | undefined;
   /** The latest error. */
   readonly error?: ErrorRecord | undefined;
+  /** The name of the step in which `error` occurred. */
+  readonly failedStep?: string | undefined;
+  /** The `code` that it runs with, from its first run until it has ended. */
+  readonly code?: number | undefined;
+}
+
+/** A stored input or result, shown without its schema. */
+export interface ValuePreview {
+  /**
+   * How `text` represents the value. `msgpack` is MessagePack that was converted to JSON, and `base64` is
+   * used for bytes that are none of the others.
+   */
+  readonly format: 'json' | 'msgpack' | 'text' | 'base64';
+  readonly text: string;
+  /** Whether `text` is only the beginning. */
+  readonly isTruncated: boolean;
+  /** The size of the stored value. */
+  readonly bytes: number;
+  /** The `version` of its schema. */
+  readonly version: number;
+}
+
+/** One step of a saga. */
+export interface StepReport {
+  readonly name: string;
+  /** The `id` that its functions receive. */
+  readonly id: string;
+  /** `begun`: its `run` has not succeeded, but may have taken effect. */
+  readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
+  /** What `run` returned, cut to 1,000 characters. Absent for `undefined`, and once the step is undone. */
+  readonly result?: ValuePreview | undefined;
+}
+
+/** The state of one task, with what is needed to diagnose it. */
+export interface TaskDetails extends TaskStatus {
+  /** The latest error, with its stack and causes. */
+  readonly error?: ErrorDetails | undefined;
+  /** Kept until the task has succeeded, or was cancelled or discarded. For `log.on`, the event's data. */
+  readonly input?: ValuePreview | undefined;
+  /** The type of the event, for a task of `log.on`. */
+  readonly eventType?: string | undefined;
+  /** The result of a task that has succeeded, unless it is `undefined`. */
+  readonly result?: ValuePreview | undefined;
+  /** The steps that a saga has begun. They are kept as long as the input. */
+  readonly steps: readonly StepReport[];
+}
+
+/** The options of `inspect`. */
+export interface InspectOptions {
+  /** The length at which the input and the result are cut. 0 to 4,194,304; default 16,384. */
+  readonly charactersMax?: number | undefined;
+}
+
+/** The options of `retry`. */
+export interface RetryTaskOptions {
+  /**
+   * What to do with a finished step that was not undone, but follows one that was and so may depend on a
+   * result that no longer holds: `keep` its result, or `repeat` it under a new id. Required only then.
+   */
+  readonly steps?: 'keep' | 'repeat' | undefined;
+}
+
+/** Selects a page of dead letters, which are ordered by id. */
+export interface DeadLetterOptions {
+  /** Starts after this id, usually the `next` of the previous page. */
+  readonly after?: string | undefined;
+  /** The size of the page. 1 to 1,000; default 100. */
+  readonly limit?: number | undefined;
+}
+
+/** The result of `deadLetters`. */
+export interface DeadLetterPage {
+  readonly tasks: readonly TaskStatus[];
+  /** The `after` of the next page; `undefined` on the last one. */
+  readonly next: string | undefined;
+}
+
+/** Selects the dead letters of `retryDead` and `discardDead`. Without options, these change all of them. */
+export interface DeadLetterSelection {
+  /** Starts after this id, usually the `next` of the previous call. */
+  readonly after?: string | undefined;
+  /** How many to examine. Default: all. */
+  readonly limit?: number | undefined;
+  /** Changes only those for which it returns true. */
+  readonly where?: ((task: TaskStatus) => boolean) | undefined;
+}
+
+/** The result of `retryDead` and `discardDead`. */
+export interface DeadLetterChanges {
+  /** How many were retried or discarded. */
+  readonly changed: number;
+  /** How many stay dead because `retry` refused them. */
+  readonly refused: number;
+  /** The first 100 of those, with the reason. */
+  readonly refusals: readonly { readonly id: string; readonly message: string }[];
+  /** The `after` with which to continue; `undefined` unless `limit` ended the call. */
+  readonly next: string | undefined;
 }
 
 /** One task, from any process. Methods fail as `txn` does. */
-export interface Handle<Result = unknown> {
+export interface Handle<Result = unknown, Value = unknown> {
   readonly id: string;
   /** Reads the task's state. Returns `undefined` if it was never started, or has been deleted after `keepMs`. */
   status(): Promise<TaskStatus | undefined>;
+  /** Like `status`, with the input, the result, the steps, and the error's stack and causes. */
+  inspect(options?: InspectOptions): Promise<TaskDetails | undefined>;
+  /**
+   * Reads the input as the handler receives it. Returns `undefined` if the task is unknown, has succeeded, or
+   * was cancelled or discarded. Fails with INVALID_VALUE if the schema rejects it; `inspect` still shows it.
+   */
+  input(): Promise<Value | undefined>;
   /**
    * Waits for the task to end, even if it has not been started yet, and returns the handler's result. Fails
    * with a `TaskError` if the task is dead, cancelled or discarded. There is no default `timeoutMs`.
@@ -100,13 +212,27 @@ export interface Handle<Result = unknown> {
    * unknown, has ended otherwise, or is a saga that has begun to confirm.
    */
   cancel(): Promise<boolean>;
-  /** Runs a dead letter again with fresh attempts, or a stuck saga now. Returns false in any other state. */
-  retry(): Promise<boolean>;
+  /**
+   * Runs a dead letter again with fresh attempts, or a stuck saga now. Returns false in any other state. A saga
+   * keeps the finished steps that were not undone. Fails with CONFLICT if `steps` is required and missing.
+   */
+  retry(options?: RetryTaskOptions): Promise<boolean>;
+  /**
+   * Moves a delayed task that has never run to another time, as a date or in Unix milliseconds. Returns false
+   * for any other task.
+   */
+  reschedule(at: Date | number): Promise<boolean>;
   /**
    * Gives up on a dead letter or a stuck saga, and releases its ordering key. Nothing more is undone. Returns
    * false in any other state.
    */
   discard(): Promise<boolean>;
+}
+
+/** The handle that `start` returns. */
+export interface StartedHandle<Result = unknown, Value = unknown> extends Handle<Result, Value> {
+  /** False if a task with this id existed. The call then changed nothing, whatever its `at` and `key`. */
+  readonly isNew: boolean;
 }
 
 /** The argument of a step's `confirm`. `id` is the same as in the step's `run`. */
@@ -134,6 +260,8 @@ export interface StepDefinition<Result> {
 
 /** The second argument of a task's handler. Its `id` is the task's prefix followed by the task's id. */
 export interface TaskContext extends HandlerContext {
+  /** The `code` of the worker that first ran this task. Branch on it to change the steps of new tasks only. */
+  readonly code: number;
   /**
    * Runs a step and records its result, or returns the result that an earlier attempt recorded. Await each step
    * before the next; a task may have 1,000. A handler with steps may use `tx` only inside them.
@@ -167,9 +295,9 @@ export interface TaskList extends AsyncIterable<TaskStatus> {
 }
 
 /** A task bound to a transaction. */
-export interface TaskScope<Input, Result> {
+export interface TaskScope<Input, Result, Value = unknown> {
   /** Like `Task.start`, but the task exists only if the transaction commits. */
-  start(input: Input, options?: StartOptions): Promise<Handle<Result>>;
+  start(input: Input, options?: StartOptions): Promise<StartedHandle<Result, Value>>;
 }
 
 /**
@@ -182,13 +310,19 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
    * Stores a task for any worker to run. Fails with CONFLICT if the id exists with other input; with
    * INVALID_ARGUMENT if the schema rejects the input; with TOO_LARGE above 512 KiB; and as `txn` does.
    */
-  start(input: Input, options?: StartOptions): Promise<Handle<Result>>;
+  start(input: Input, options?: StartOptions): Promise<StartedHandle<Result, Value>>;
   /** Returns the handle of a task. Sends no request. */
-  handle(id: string): Handle<Result>;
+  handle(id: string): Handle<Result, Value>;
   /** Starts a worker in this process. */
   work(handler: TaskHandler<Value, Output>, options?: WorkOptions): Running<WorkerStatus>;
   /** Lists the tasks in a state. A task that moves meanwhile may be missed. */
   list(state: TaskState): TaskList;
+  /** Reads one page of dead letters. */
+  deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage>;
+  /** Retries dead letters, each in its own transaction. After an error, some may have been retried. */
+  retryDead(options?: DeadLetterSelection & RetryTaskOptions): Promise<DeadLetterChanges>;
+  /** Discards dead letters, each in its own transaction. After an error, some may have been discarded. */
+  discardDead(options?: DeadLetterSelection): Promise<DeadLetterChanges>;
   /** Binds the task to the scope of a `transact` function, or to a handler's `tx`. */
-  in(tx: TransactionScope): TaskScope<Input, Result>;
+  in(tx: TransactionScope): TaskScope<Input, Result, Value>;
 }

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { errorRecordOf } from '../common/errors.js';
-import { ErrorListeners, type Running } from '../common/running.js';
+import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
 import { Session } from './session.js';
 import type { Queue, WorkSettings } from './settings.js';
@@ -12,11 +12,15 @@ import { Slots } from './slots.js';
 import { checkStamps } from './stamps.js';
 import type { TaskHandler, WorkerStatus } from './types.js';
 
+/** After an outage, other workers have this long to give their tasks back before they are taken for dead. */
+const reconnectMsMax = 5_000;
+
 export class Worker implements Running<WorkerStatus> {
   readonly #host: ExecutionHost;
   readonly #slots: Slots;
   readonly #errors: ErrorListeners;
   readonly #closing = new AbortController();
+  readonly #closed = new Promise((resolve) => this.#closing.signal.addEventListener('abort', resolve));
   readonly #done: Promise<void>;
   #session: Session | undefined;
   #state: WorkerStatus['state'] = 'connecting';
@@ -52,10 +56,16 @@ export class Worker implements Running<WorkerStatus> {
     return this;
   }
 
-  close(): Promise<void> {
+  async close(options?: CloseOptions): Promise<void> {
+    const graceMs = parseGraceMs(options);
+    const reason = new KvorumError('CLOSED', 'the worker was closed');
+    const grace = new AbortController();
+    const end = (): void => this.#session?.end(reason);
     this.#closing.abort();
-    this.#session?.end(new KvorumError('CLOSED', 'the worker was closed'));
-    return this.#done;
+    this.#session?.drain(reason);
+    this.#host.queue.kv.clock.sleep(graceMs, { signal: grace.signal }).then(end, end);
+    await this.#done;
+    grace.abort();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -83,9 +93,11 @@ export class Worker implements Running<WorkerStatus> {
     const { queue } = this.#host;
     const { signal } = this.#closing;
     await checkStamps(queue, signal);
+    await Promise.race([queue.time.sync(), this.#closed]);
     const lease = await queue.kv.lease({ ttlMs, signal });
     if (signal.aborted) return lease[Symbol.asyncDispose]();
-    this.#session = new Session(this.#host, this.#slots, lease);
+    const recoveryDelayMs = this.#session?.hasLostContact === true ? Math.min(ttlMs, reconnectMsMax) : 0;
+    this.#session = new Session(this.#host, this.#slots, lease, recoveryDelayMs);
     return this.#session.run(() => {
       this.#state = 'working';
       this.#blocked = undefined;

@@ -2,11 +2,13 @@
 // time, without ports, files or processes, and reports any invariant violation to the test.
 
 import { KvorumError } from '../../base/errors.js';
+import { setWallEpoch } from '../../client/access/access.js';
 import { timeoutOf } from '../../client/arguments.js';
 import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
 import type { Violation } from '../checkers/violations.js';
 import { clientProcess } from '../world/client.js';
+import { wallStartMs } from '../world/epoch.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
 import { AwaitedEngine, clientOver, type ClientContext } from './client.js';
@@ -155,6 +157,7 @@ export class TestCluster implements AsyncDisposable {
     const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
     const client = clientOver(engine, timeoutMs, this.#calls);
+    setWallEpoch(client.access, wallStartMs);
     this.#clients.set(name, client);
     this.#processes.set(name, process);
     return client;

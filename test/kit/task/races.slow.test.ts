@@ -16,12 +16,6 @@ async function loseResponse(send: () => Promise<unknown>): Promise<never> {
   throw unknown();
 }
 
-/** A client whose wall clock is `ms` ahead. */
-const ahead =
-  (ms: number) =>
-  (kv: Kvorum): Kvorum =>
-    overriding(kv, { clock: { ...kv.clock, wallMs: () => kv.clock.wallMs() + ms } });
-
 /** A client that loses the response to the first commit of a handler's or step's `tx`. */
 function losingFirstDraft(kv: Kvorum): Kvorum {
   let drafts = 0;
@@ -77,10 +71,10 @@ describe('a claim', () => {
     expect(await handle.status()).toMatchObject({ state: 'ready', attempts: 0 });
   });
 
-  test('with an unknown outcome is recovered by a new session', async () => {
+  test('with an unknown outcome is given back without counting the attempt', async () => {
     await using f = await setUp();
     f.open('worker', intercepting(claims, loseResponse)).work((_, { attempt }) => attempt);
-    expect(await (await f.jobs.start('x')).result()).toBe(2);
+    expect(await (await f.jobs.start('x')).result()).toBe(1);
   });
 
   test('that was requeued cannot commit, even while another worker has the task', async () => {
@@ -281,7 +275,8 @@ describe('sweeping', () => {
     await f.jobs.start('ok', { id: 'ok' });
     await f.reach(await f.jobs.start('dead', { id: 'dead' }), 'dead');
     await worker.close();
-    f.open('later', ahead(597_000)).work(never);
+    await f.c.advance(597_000);
+    f.open('later').work(never);
     await f.c.advance(2_000);
     expect(await f.keys()).toContain('t/ok');
     await f.c.advance(2_000);
@@ -293,9 +288,10 @@ describe('sweeping', () => {
     const gate = new Gate();
     await (await f.jobs.start('old', { id: 'a' })).cancel();
     const hold = intercepting(/"delete":"jobs\/x\//, gate.hold);
-    f.open('sweeper', (kv) => hold(ahead(601_000)(kv))).work(never);
+    await f.c.advance(601_000);
+    f.open('sweeper', hold).work(never);
     await reached(f, gate);
-    const later = f.open('client', ahead(601_000));
+    const later = f.open('client');
     const options = { id: 'a', at: f.kv.clock.wallMs() + 1e7 };
     await (how === 'start'
       ? later.start('new', options)
@@ -331,8 +327,10 @@ describe('once', () => {
     await using f = await setUp();
     const on = (kv: Kvorum): ReturnType<typeof once> => once(kv, 'jobs/', { keepMs: 600_000 });
     for (const id of 'ab') await on(f.kv)(id, 'old', () => 'old');
-    expect(await on(ahead(590_000)(f.kv))('a', 'old', () => 'new')).toBe('old');
-    expect(await on(ahead(601_000)(f.kv))('a', 'new', () => 'new')).toBe('new');
+    await f.c.advance(590_000);
+    expect(await on(f.kv)('a', 'old', () => 'new')).toBe('old');
+    await f.c.advance(11_000);
+    expect(await on(f.kv)('a', 'new', () => 'new')).toBe('new');
     await f.c.advance(100);
     expect(await f.keys()).toEqual(['t/a', expect.stringMatching(/^x\/.{12}a$/)]);
   });

@@ -1,0 +1,78 @@
+// The wall clock that all users of a task queue share: the leader's. A process whose own clock is wrong would
+// otherwise fire the timers of the others early or late, and delete their records too soon.
+
+import type { Kvorum } from '../../client/index.js';
+import { readNodeWallMs } from '../../client/internal.js';
+
+type Client = Pick<Kvorum, 'clock' | 'access'>;
+
+/** A local clock that is this close to the leader's is used as it is, because it has no measuring error. */
+const toleranceMs = 1_000;
+const refreshIntervalMs = 60_000;
+
+interface Measurement {
+  /** The monotonic time of the response. */
+  readonly atMs: number;
+  readonly localWallMs: number;
+  /** What to add to the local wall clock. */
+  readonly offsetMs: number;
+}
+
+const clocks = new WeakMap<Client, ClusterClock>();
+
+export class ClusterClock {
+  readonly #kv: Client;
+  #last: Measurement | undefined;
+  #pending: Promise<void> | undefined;
+
+  private constructor(kv: Client) {
+    this.#kv = kv;
+  }
+
+  /** Returns the one clock of a client. */
+  static for(kv: Client): ClusterClock {
+    const clock = clocks.get(kv) ?? new ClusterClock(kv);
+    clocks.set(kv, clock);
+    return clock;
+  }
+
+  /** Whole Unix milliseconds. It is the local time until `sync` has resolved once. */
+  wallMs(): number {
+    const jumpMs = this.#jumpMs();
+    const correctionMs = (this.#last?.offsetMs ?? 0) - (Math.abs(jumpMs) > toleranceMs ? jumpMs : 0);
+    return Math.floor(this.#kv.clock.wallMs() + correctionMs);
+  }
+
+  /**
+   * Waits for a measurement if there is none, or if the local clock has jumped since. An old measurement is
+   * refreshed in the background. Fails as `get` does.
+   */
+  async sync(): Promise<void> {
+    if (this.#last === undefined || Math.abs(this.#jumpMs()) > toleranceMs) return this.#measureShared();
+    if (this.#kv.clock.nowMs() - this.#last.atMs > refreshIntervalMs) {
+      this.#measureShared().catch(() => undefined);
+    }
+  }
+
+  /** How far the local wall clock was set since the last measurement. */
+  #jumpMs(): number {
+    const { clock } = this.#kv;
+    if (this.#last === undefined) return 0;
+    return clock.wallMs() - this.#last.localWallMs - (clock.nowMs() - this.#last.atMs);
+  }
+
+  #measureShared(): Promise<void> {
+    return (this.#pending ??= this.#measure().finally(() => (this.#pending = undefined)));
+  }
+
+  async #measure(): Promise<void> {
+    const { clock, access } = this.#kv;
+    const sentMs = clock.nowMs();
+    const leaderMs = await readNodeWallMs(access);
+    const [atMs, localWallMs] = [clock.nowMs(), clock.wallMs()];
+    // The leader read its clock between the request and the response, so the offset lies in this interval.
+    const [lowMs, highMs] = [leaderMs - localWallMs, leaderMs - localWallMs + atMs - sentMs];
+    const isRight = lowMs <= toleranceMs && highMs >= -toleranceMs;
+    this.#last = { atMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
+  }
+}

@@ -1,0 +1,46 @@
+// Finds the tasks that a worker of 0.2.0 has delayed because it cannot run them. Such a worker would claim them
+// again each time that they return to its lanes, so a newer worker claims them while they are delayed.
+
+import { waitsForOtherCode } from './first-run.js';
+import type { Claimable } from './lanes.js';
+import type { Members } from './members.js';
+import { parseRecord, parseTicket } from './records.js';
+import type { Queue } from './settings.js';
+
+/** A task that is not noted is delayed again within seconds, so nothing is lost above this limit. */
+const keysMax = 1_024;
+const readsMax = 32;
+
+export class DeferredTasks {
+  readonly #queue: Queue;
+  readonly #members: Members;
+  readonly #keys = new Set<string>();
+
+  constructor(queue: Queue, members: Members) {
+    this.#queue = queue;
+    this.#members = members;
+  }
+
+  get isEmpty(): boolean {
+    return this.#keys.size === 0;
+  }
+
+  noteDelayed(key: string): void {
+    if (this.#members.hasLegacyWorker && this.#keys.size < keysMax) this.#keys.add(key);
+  }
+
+  /** Examines up to `countMax` of the noted keys, and returns those that this worker should claim. */
+  async take(countMax: number): Promise<Claimable[]> {
+    const { kv, layout } = this.#queue;
+    const keys = [...this.#keys].slice(0, Math.min(countMax, readsMax));
+    for (const key of keys) this.#keys.delete(key);
+    const examined = (await kv.getMany(keys)).map(async (entry): Promise<Claimable[]> => {
+      if (entry === undefined) return [];
+      const ticket = parseTicket(entry);
+      if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#members.ownId) === true) return [];
+      const record = this.#members.accepts(ticket) ? await kv.get(layout.records + ticket.id) : undefined;
+      return record && waitsForOtherCode(parseRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
+    });
+    return (await Promise.all(examined)).flat();
+  }
+}

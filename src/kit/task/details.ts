@@ -1,0 +1,103 @@
+// Reads what is needed to diagnose a task, without its schemas and within size limits.
+
+import { decodeMsgpack } from '../../client/internal.js';
+import { checkInteger, checkOptions } from '../common/arguments.js';
+import { tryParseRecord } from '../common/json-record.js';
+import { msgpackTag, splitVersion } from '../common/values.js';
+import { unwrap, valueOffset } from './envelope.js';
+import { currentHistory } from './history.js';
+import { Journal, stepId } from './journal.js';
+import type { Layout } from './layout.js';
+import { locate, statusOf, type Located, type TaskReader } from './locate.js';
+import { parseHistoryEntry, parseJournalEntry } from './records.js';
+import type { InspectOptions, StepReport, TaskDetails, ValuePreview } from './types.js';
+
+const stepCharactersMax = 1_000;
+const decoder = new TextDecoder('utf-8', { fatal: true });
+
+export async function inspectTask(
+  kv: TaskReader,
+  layout: Layout,
+  id: string,
+  options: InspectOptions,
+): Promise<TaskDetails | undefined> {
+  const { charactersMax = 16_384 } = checkOptions(options, 'inspect', ['charactersMax']);
+  checkInteger(charactersMax, 'charactersMax', 0, 4 * 1_024 * 1_024);
+  const found = await locate(kv, layout, id);
+  if (found === undefined) return undefined;
+  const { header, payload } = found.record;
+  const { step: _, ...error } = header.error ?? { name: '', message: '' };
+  const status = { ...statusOf(id, found.record, found.place), ...(header.error && { error }) };
+  if (found.place === undefined) {
+    return { ...status, ...(payload.length > 0 && { result: preview(payload, charactersMax) }), steps: [] };
+  }
+  const { input } = unwrap(found.record);
+  const start = valueOffset(found.record);
+  const event = tryParseRecord<{ type: string }>(input.subarray(0, start), { type: 'string' });
+  return {
+    ...status,
+    input: preview(input.subarray(start), charactersMax),
+    ...(event && { eventType: event.type }),
+    steps: await readSteps(kv, layout, id, found),
+  };
+}
+
+/** Holds only a preview of each result, because the results of one saga can add up to 500 MiB. */
+async function readSteps(
+  kv: TaskReader,
+  layout: Layout,
+  id: string,
+  { record, revision }: Located,
+): Promise<StepReport[]> {
+  const journal = new Journal<ValuePreview | undefined>(record.header);
+  const shorten = (bytes: Uint8Array): ValuePreview | undefined =>
+    bytes.length === 0 ? undefined : preview(bytes, stepCharactersMax);
+  const history = currentHistory(layout, id, record.header, unwrap(record).envelope);
+  for await (const entry of history === undefined ? [] : kv.range({ prefix: history, revision })) {
+    const { header, payload } = parseHistoryEntry(entry);
+    journal.inherit(header, shorten(payload));
+  }
+  for await (const entry of kv.range({ prefix: layout.journalOf(id), revision })) {
+    const { header, payload } = parseJournalEntry(entry);
+    journal.add(header, shorten(payload));
+  }
+  return journal.all().map((step, index) => ({
+    name: step.name,
+    id: stepId(layout.prefix + id, index, step),
+    state: step.state,
+    ...(step.state !== 'undone' && step.result && { result: step.result }),
+  }));
+}
+
+function preview(stored: Uint8Array, charactersMax: number): ValuePreview {
+  const { version, body } = splitVersion(stored);
+  const [format, whole] = render(body);
+  // A slice would keep the whole string in memory, and could end in half a character.
+  const text = Buffer.from(whole.slice(0, charactersMax).replace(/\p{Surrogate}$/u, '')).toString();
+  return { format, text, isTruncated: whole.length > charactersMax, bytes: stored.length, version };
+}
+
+/** The codec is not stored, so the format is the first that fits. */
+function render(body: Uint8Array): [ValuePreview['format'], string] {
+  const text = attempt(() => decoder.decode(body));
+  if (text !== undefined && attempt(() => JSON.parse(text) as unknown) !== undefined) return ['json', text];
+  if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return ['text', text];
+  const packed = body[0] === msgpackTag && body.length > 1 ? body.subarray(1) : body;
+  const json = attempt(() => JSON.stringify(decodeMsgpack(packed), toJson));
+  return json === undefined ? ['base64', Buffer.from(body).toString('base64')] : ['msgpack', json];
+}
+
+function toJson(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  const original = this[name];
+  if (original instanceof Uint8Array) return Buffer.from(original).toString('base64');
+  if (value instanceof Map || value instanceof Set) return [...value];
+  return typeof value === 'bigint' ? String(value) : value;
+}
+
+function attempt<T>(convert: () => T): T | undefined {
+  try {
+    return convert();
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,55 @@
+// The envelope around the input of a task that workers of 0.2.0 must not run: a marker, a line of JSON, and then
+// the input. The marker is that of a value with version 255, so those workers leave the task for a newer one. It
+// also survives their `retry`, which drops the header fields that it does not know. This file has no Node imports.
+
+import { concatBytes, toBytes } from '../../base/bytes.js';
+import { tryParseRecord } from '../common/json-record.js';
+import type { Stored, TaskRecord } from './records.js';
+
+/** The highest format of envelopes and journals that this release can run. */
+export const taskFormat = 1;
+
+export interface Envelope {
+  readonly format: number;
+  /** Mixed into the ids that the handler generates. */
+  readonly nonce?: string | undefined;
+  readonly code?: number | undefined;
+  /** The round whose history has steps that must not run again under a new id. */
+  readonly history?: number | undefined;
+}
+
+export interface Unwrapped {
+  readonly envelope: Envelope | undefined;
+  readonly input: Uint8Array;
+}
+
+const marker = Uint8Array.of(0, 0x6b, 0x76, 0xff);
+const newline = 10;
+
+/**
+ * Where the encoded value begins. A task of `log.on`, which has no fingerprint, stores the event's header line
+ * first, and 0.2.0 looks for the version after that line.
+ */
+export function valueOffset({ header, payload }: Stored<TaskRecord>): number {
+  return header.hash === '' ? payload.indexOf(newline) + 1 : 0;
+}
+
+/** An envelope that cannot be parsed counts as one of a later format. */
+export function unwrap(record: Stored<TaskRecord>): Unwrapped {
+  const { payload } = record;
+  const start = valueOffset(record);
+  if (marker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
+  const end = payload.indexOf(newline, start);
+  const line = payload.subarray(start + marker.length, Math.max(end, 0));
+  const envelope = tryParseRecord<Envelope>(line, { format: 'number' });
+  if (envelope === undefined) return { envelope: { format: Infinity }, input: payload };
+  return { envelope, input: concatBytes([payload.subarray(0, start), payload.subarray(end + 1)]) };
+}
+
+/** Returns the payload for a record whose payload is the bare input. */
+export function wrap(record: Stored<TaskRecord>, envelope: Envelope): Uint8Array {
+  const { payload } = record;
+  const start = valueOffset(record);
+  const line = toBytes(`${JSON.stringify(envelope)}\n`);
+  return concatBytes([payload.subarray(0, start), marker, line, payload.subarray(start)]);
+}

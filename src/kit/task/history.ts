@@ -1,0 +1,66 @@
+// Writes, reads and cleans up the history of a saga: one key per step, written when the saga becomes a dead
+// letter, from which `retry` continues. Each round writes new keys, and the commit of the dead letter switches
+// to them. This file has no Node imports.
+
+import type { Kvorum, PutStep } from '../../client/index.js';
+import { pagesOf } from '../common/pages.js';
+import type { Envelope } from './envelope.js';
+import type { StepState } from './journal.js';
+import { endOf, type Layout } from './layout.js';
+import { encodeStored, noPayload, parseRecord, type TaskRecord } from './records.js';
+
+/** Leaves space in a transaction for the record and the deletion of the journal. */
+const batchBytesMax = 600_000;
+
+/**
+ * The prefix of the history that a task has, if it may have one. A dead letter whose steps were all undone has
+ * no envelope for it, because its history serves only to diagnose it.
+ */
+export function currentHistory(
+  layout: Layout,
+  id: string,
+  { createdMs, outcome, decision, round = 0 }: TaskRecord,
+  envelope: Envelope | undefined,
+): string | undefined {
+  const written = envelope?.history ?? (outcome === 'dead' && decision === 'undo' ? round : undefined);
+  return written === undefined ? undefined : layout.history(id, createdMs, written);
+}
+
+/** Returns the writes of a history, in batches that each fit into a transaction. */
+export function historyWrites(layout: Layout, history: string, steps: readonly StepState[]): PutStep[][] {
+  const batches: PutStep[][] = [];
+  let bytes = Infinity;
+  for (const [index, { name, round, state, result = noPayload }] of steps.entries()) {
+    const header = { state: state === 'confirmed' ? 'done' : state, name, round } as const;
+    const payload = header.state === 'done' ? result : noPayload;
+    const put = layout.historyEntry(history, index);
+    // A character takes at most three bytes in a key, and six in JSON.
+    const needed = 3 * put.length + 6 * name.length + payload.length + 100;
+    if (bytes + needed > batchBytesMax) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)?.push({ put, value: encodeStored(header, payload) });
+    bytes += needed;
+  }
+  return batches;
+}
+
+/** Deletes the histories of tasks that have ended or are gone. A `discard` or `retry` of 0.2.0 leaves them. */
+export async function sweepHistories(kv: Kvorum, layout: Layout, signal: AbortSignal): Promise<void> {
+  const range = { start: layout.histories, end: endOf(layout.histories), keysOnly: true, limit: 64, signal };
+  for await (const page of pagesOf(kv, range)) {
+    const keys = page.map(({ keyText }) => keyText).filter((key) => key.includes('\0'));
+    const ids = [...new Set(keys.map((key) => key.slice(layout.histories.length, key.indexOf('\0'))))];
+    const deadLetters = ids.length === 0 ? [] : await kv.getMany(ids.map((id) => layout.dead + id));
+    for (const id of ids.filter((_, at) => deadLetters[at] === undefined)) {
+      const key = layout.records + id;
+      const record = await kv.get(key);
+      if (record !== undefined && (parseRecord(record).header.outcome ?? 'dead') === 'dead') continue;
+      await kv.txn({
+        compare: [{ key, modRevision: record?.modRevision ?? 0 }],
+        success: [{ delete: { prefix: layout.historiesOf(id) } }],
+      });
+    }
+  }
+}

@@ -1,0 +1,113 @@
+// The state of a saga's steps: the history that its last dead letter left, with the journal of the current
+// round applied to it. `Result` is the form in which the results of steps are held. This file has no Node imports.
+
+import type { HistoryEntry, JournalEntry, TaskRecord } from './records.js';
+
+export interface StepState<Result = Uint8Array> {
+  readonly name: string;
+  /** The round in the step's id. */
+  readonly round: number;
+  readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
+  /** Present once `run` has finished. */
+  readonly result?: Result | undefined;
+  /** It comes from the history, and the journal does not mention it. */
+  readonly isInherited?: boolean;
+}
+
+export function stepId(taskId: string, index: number, step: Pick<StepState, 'name' | 'round'>): string {
+  return `${taskId}#${step.round}.${index}.${step.name}`;
+}
+
+/** The index of the first finished step that follows an undone one, or -1. */
+export function firstDependentStep(history: readonly Pick<HistoryEntry, 'state'>[]): number {
+  const undoneAt = history.findIndex(({ state }) => state === 'undone');
+  return undoneAt < 0 ? -1 : history.findIndex(({ state }, index) => index > undoneAt && state === 'done');
+}
+
+export class Journal<Result = Uint8Array> {
+  /** The number of entries in the journal. */
+  length = 0;
+  /** The ticket's `attempt` from which the attempts of the current step count. */
+  firstAttempt = 1;
+  /** The payload of the decision. */
+  decision: Result | undefined;
+  /** A later release has written to it. */
+  hasUnknownEntry = false;
+  readonly #round: number;
+  readonly #repeatFrom: number;
+  readonly #history: StepState<Result>[] = [];
+  /** The steps that count in this round. It has gaps where steps of the history must run again. */
+  readonly #steps: (StepState<Result> | undefined)[] = [];
+  /** The number of steps in the history up to the last one that counts. */
+  #inheritedLength = 0;
+
+  constructor({ round = 0, repeatFrom = Infinity }: TaskRecord) {
+    this.#round = round;
+    this.#repeatFrom = repeatFrom;
+  }
+
+  /** Adds the next step of the history. The history comes before the journal. */
+  inherit({ name, round, state }: HistoryEntry, result: Result): void {
+    const step = { name, round, state, result: state === 'done' ? result : undefined, isInherited: true };
+    const index = this.#history.push(step) - 1;
+    if (state === 'undone' || (state === 'done' && index >= this.#repeatFrom)) return;
+    this.#steps[index] = step;
+    this.#inheritedLength = index + 1;
+  }
+
+  /** Applies the next entry of the journal. */
+  add({ kind, step: index = 0, name = '', attempt }: JournalEntry, payload: Result): void {
+    this.length++;
+    this.firstAttempt = attempt;
+    const { round = this.#round, result } = this.#steps[index] ?? {};
+    if (kind === 'decision') this.decision = payload;
+    else if (kind === 'begin') this.#steps[index] = { name, round, state: 'begun' };
+    else if (kind === 'run') this.#steps[index] = { name, round, state: 'done', result: payload };
+    else if (kind === 'undo') this.#steps[index] = { name, round, state: 'undone', result };
+    else if (kind === 'confirm') this.#steps[index] = { name, round, state: 'confirmed', result };
+    else this.hasUnknownEntry = true;
+  }
+
+  /** Whether a step may have taken effect. */
+  get hasSteps(): boolean {
+    return this.#steps.length > 0;
+  }
+
+  /** The name of the step that was begun in this round and has not finished. */
+  get openStep(): string | undefined {
+    return this.#steps.find((step) => step?.state === 'begun' && step.isInherited !== true)?.name;
+  }
+
+  step(index: number): StepState<Result> | undefined {
+    return this.#steps[index];
+  }
+
+  /** The round in the id of the step at `index`, whether or not it has begun. */
+  roundAt(index: number): number {
+    return this.#steps[index]?.round ?? this.#round;
+  }
+
+  /**
+   * The name that the step at `index` must have. That includes undone steps before a kept one: without them, the
+   * kept step would move to another index and run again.
+   */
+  nameAt(index: number): string | undefined {
+    return (this.#steps[index] ?? (index < this.#inheritedLength ? this.#history[index] : undefined))?.name;
+  }
+
+  /**
+   * Whether a handler that has passed `count` steps must call another one. It need not reach an inherited step
+   * once an earlier one has run again, because that may have returned another result.
+   */
+  requiresMoreThan(count: number): boolean {
+    const next = this.#steps[count];
+    if (next?.isInherited !== true) return next !== undefined;
+    return this.#history.slice(0, count).every(({ round }, index) => this.#steps[index]?.round === round);
+  }
+
+  /** Every step of this round, and of the history where this round has not replaced it. */
+  all(): StepState<Result>[] {
+    const length = Math.max(this.#steps.length, this.#history.length);
+    return Array.from({ length }, (_, index) => this.#steps[index] ?? this.#history[index] ?? []).flat();
+  }
+}

@@ -1,0 +1,108 @@
+// The live workers of a queue, as one of them sees them. It decides from their registrations which lanes this
+// worker prefers, who runs the timers, and whether a task that one worker cannot run is left to another.
+
+import type { Kvorum } from '../../client/index.js';
+import { tryParseRecord } from '../common/json-record.js';
+import type { Layout } from './layout.js';
+import type { Ticket } from './records.js';
+
+/** The value of w/<id>. */
+export interface Registration {
+  readonly format: number;
+  readonly code: number;
+  readonly keepMs: number;
+  /** It finishes its tasks and claims no more. */
+  readonly isClosing?: boolean | undefined;
+}
+
+export interface Member {
+  readonly id: string;
+  /** `undefined` for a worker of 0.2.0, which registers with an empty value. */
+  readonly registration: Registration | undefined;
+}
+
+/** The most workers that a ticket lists as unable to run its task. */
+const declinesMax = 64;
+
+export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: Layout): Promise<Member[]> {
+  return (await kv.range({ prefix: layout.workers }).all()).map(({ keyText, value }) => ({
+    id: keyText.slice(layout.workers.length),
+    registration: tryParseRecord(value, { format: 'number', code: 'number', keepMs: 'number' }),
+  }));
+}
+
+export function longestKeepMs(workers: readonly Member[]): number | undefined {
+  const longest = workers.reduce((ms, { registration }) => Math.max(ms, registration?.keepMs ?? 0), 0);
+  return longest === 0 ? undefined : longest;
+}
+
+export class Members {
+  readonly ownId: string;
+  readonly #ownCode: number;
+  #lowestCode = 1;
+  #all: readonly Member[] = [];
+  /** Those that claim tasks. */
+  #claiming: readonly Member[] = [];
+
+  constructor(ownId: string, ownCode: number) {
+    this.ownId = ownId;
+    this.#ownCode = ownCode;
+  }
+
+  update(workers: readonly Member[]): void {
+    this.#all = workers;
+    this.#claiming = workers.filter(({ registration }) => registration?.isClosing !== true);
+    const codes = this.#claiming.map(({ registration }) => registration?.code ?? 1);
+    this.#lowestCode = codes.reduce((a, b) => Math.min(a, b), this.#ownCode);
+  }
+
+  /** This worker's position among those that claim tasks, and their number. */
+  get rank(): readonly [rank: number, workers: number] {
+    const rank = this.#claiming.findIndex(({ id }) => id === this.ownId);
+    return rank < 0 ? [0, 1] : [rank, this.#claiming.length];
+  }
+
+  /**
+   * Whether this worker makes delayed tasks ready and deletes expired records; two at once would only waste
+   * work. Workers of 0.2.0 are not relied on for it, because they go by their own clocks.
+   */
+  get isFirst(): boolean {
+    return this.#all.find(({ registration }) => registration !== undefined)?.id === this.ownId;
+  }
+
+  get hasLegacyWorker(): boolean {
+    return this.#all.some(({ registration }) => registration === undefined);
+  }
+
+  get lowestCode(): number {
+    return this.#lowestCode;
+  }
+
+  get keepMs(): number | undefined {
+    return longestKeepMs(this.#all);
+  }
+
+  /**
+   * Whether this worker should claim a task. It tries again one that it has declined only when every other
+   * worker has declined it too. A task that a worker passes over has been claimed before, so it holds its
+   * ordering key and cannot be overtaken.
+   */
+  accepts({ code = 1, declinedBy }: Ticket): boolean {
+    if (code > this.#ownCode) return false;
+    return declinedBy?.includes(this.ownId) !== true || !this.#hasCandidate(code, declinedBy);
+  }
+
+  /** Returns the ticket's new `declinedBy`, and whether another worker should try the task at once. */
+  decline({ code = 1, declinedBy = [] }: Ticket): { declinedBy: string[]; isHandedOn: boolean } {
+    const others = declinedBy.filter((id) => id !== this.ownId && this.#all.some((live) => live.id === id));
+    const all = [...others, this.ownId];
+    const isHandedOn = all.length <= declinesMax && this.#hasCandidate(code, all);
+    return { declinedBy: all.slice(-declinesMax), isHandedOn };
+  }
+
+  #hasCandidate(code: number, declinedBy: readonly string[]): boolean {
+    return this.#claiming.some(
+      ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
+    );
+  }
+}

@@ -1,0 +1,42 @@
+// Detects whether this process has stopped running for a while. A worker that loses its lease without a stall
+// has lost contact with the cluster, which says nothing about its tasks. After a stall, one of them may have
+// blocked the event loop.
+
+import type { Kvorum } from '../../client/index.js';
+
+export class StallDetector {
+  readonly #clock: Kvorum['clock'];
+  readonly #ttlMs: number;
+  #tickMs: number;
+  #stalledMs = -Infinity;
+  #cancel: () => void;
+
+  constructor(clock: Kvorum['clock'], ttlMs: number) {
+    this.#clock = clock;
+    this.#ttlMs = ttlMs;
+    this.#tickMs = clock.nowMs();
+    this.#cancel = this.#schedule();
+  }
+
+  /** Whether a stall within the last TTL was long enough to endanger the lease. */
+  get hasStalled(): boolean {
+    return this.#observe() - this.#stalledMs < this.#ttlMs;
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  #observe(): number {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - this.#tickMs > this.#ttlMs / 2) this.#stalledMs = nowMs;
+    return (this.#tickMs = nowMs);
+  }
+
+  #schedule(): () => void {
+    return this.#clock.setTimer(this.#ttlMs / 5, (isClosed) => {
+      this.#observe();
+      if (!isClosed) this.#cancel = this.#schedule();
+    });
+  }
+}
