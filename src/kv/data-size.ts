@@ -1,10 +1,13 @@
 // Tracks the size of the live keys and values, which the store quota limits. Each node computes the size for
-// itself, so it never affects a command's result. A scan at one revision gives the base size, and the writes
-// since then give the change.
+// itself, so it never affects a command's result. Each flush saves the size, and the writes since then give
+// the change. A scan is needed only if an older release wrote the store last.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import { sliceKeysMax } from './reading/pages.js';
+import type { Head } from './records/schema.js';
+import { putSize, readSavedSize, sizeKey, type ContentWords } from './records/size-record.js';
+import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Pace, type ScanSource, type Visit } from './reading/scan.js';
 
 /** Bytes charged for a key's metadata, so that many small keys count too. */
@@ -15,9 +18,26 @@ export function dataBytesOf(key: ByteString, valueBytes: number): number {
   return keyOverheadBytes + key.length + valueBytes;
 }
 
+/** How much the data grows when `head` replaces `replaced` as the latest state of the key. */
+export function headGrowth(key: ByteString, replaced: Head | undefined, head: Head): number {
+  const before = replaced === undefined || replaced.deleted ? 0 : dataBytesOf(key, replaced.valueBytes);
+  return (head.deleted ? 0 : dataBytesOf(key, head.valueBytes)) - before;
+}
+
+/** What is known of the size before it is measured. */
+export interface UnmeasuredSize {
+  /** The last size that was saved, which an older release has not updated; 0 if there is none. */
+  readonly outdatedBytes: number;
+  /** The growth since the store was loaded. May be negative. */
+  readonly growthBytes: number;
+}
+
 export class DataSize {
   /** The growth from the loaded state to the last entry that was applied in full. May be negative. */
   growthBytes = 0;
+  outdatedBytes = 0;
+  /** A scan has found the size, and no flush has saved it yet. */
+  isUnsaved = false;
   /** The size of the loaded state; `undefined` until it is known. */
   private baseBytes: number | undefined;
 
@@ -25,9 +45,21 @@ export class DataSize {
     return this.baseBytes === undefined ? undefined : this.baseBytes + this.growthBytes;
   }
 
-  /** Records that the loaded state has no keys, so no scan is needed. */
-  startEmpty(): void {
-    this.baseBytes = 0;
+  /** `applied` describes the store's state; it is `undefined` for a new store. Throws CORRUPT. */
+  load(store: Pick<OrderedStore, 'getSync'>, applied: ContentWords | undefined): void {
+    const isEmpty = applied === undefined || (applied.contentHigh === 0 && applied.contentLow === 0);
+    const saved = isEmpty
+      ? { dataBytes: 0, isCurrent: true }
+      : readSavedSize(store.getSync(sizeKey), applied);
+    if (saved?.isCurrent === true) this.baseBytes = saved.dataBytes;
+    else this.outdatedBytes = saved?.dataBytes ?? 0;
+  }
+
+  /** Adds the size, if it is known, to the batch of a flush. `content` is the current content hash. */
+  save(operations: StoreOperation[], content: { high: number; low: number }): void {
+    const { bytes } = this;
+    if (bytes !== undefined) operations.push(putSize(bytes, content));
+    this.isUnsaved = false;
   }
 
   /** Scans the keys at the current revision. Fails like a range read. */
@@ -41,7 +73,10 @@ export class DataSize {
     const revision = source.newestRevision();
     const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
     scan(source, { span, reverse: false, revision, wants: 'heads', ...limits, pace }, visit, (error) => {
-      if (error === undefined) this.baseBytes = baseBytes;
+      if (error === undefined) {
+        this.baseBytes = baseBytes;
+        this.isUnsaved = true;
+      }
       done(error);
     });
   }

@@ -34,6 +34,7 @@ import {
   type StagingRecord,
   type Version,
 } from './records/schema.js';
+import { sizeRecord, type SizeRecord } from './records/size-record.js';
 import { decodeSuperseded, encodeSuperseded, type SupersededRecord } from './records/superseded.js';
 import { decodeVersion, encodeVersion } from './records/version-record.js';
 
@@ -50,6 +51,7 @@ interface Contents {
   applied: AppliedRecord;
   superseded: SupersededRecord;
   removal: GcProgress;
+  size: SizeRecord;
   staging: StagingRecord;
 }
 
@@ -99,6 +101,7 @@ export const recordKinds = {
     encode: encodeGcProgress,
     decode: (_storeKey, record) => decodeGcProgress(record),
   },
+  size: sizeRecord,
   staging: {
     keys: stagingKey,
     inSnapshot: 'local',

@@ -18,10 +18,11 @@ import type {
   SessionId,
   SessionSlot,
 } from './commands.js';
-import { DataSize } from './data-size.js';
+import { DataSize, type UnmeasuredSize } from './data-size.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
 import { Memtables } from './memtables.js';
+import { existingOf } from './operations/keys/condition.js';
 import { countKeys, type Counted, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
@@ -48,6 +49,7 @@ import {
   stateStart,
   subMax,
   type AppliedRecord,
+  type Head,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -189,9 +191,13 @@ export class StateMachine {
     return this.change.supersededBytes;
   }
 
-  /** The size of the live keys and values; `undefined` until `measureData` has succeeded. */
+  /** The size of the live keys and values; `undefined` if it was not saved, until `measureData` succeeds. */
   get dataBytes(): number | undefined {
     return this.dataSize.bytes;
+  }
+
+  get unmeasuredSize(): UnmeasuredSize {
+    return this.dataSize;
   }
 
   /** Largest cluster time of all entries applied. */
@@ -361,6 +367,11 @@ export class StateMachine {
     this.dataSize.measure(this.scanSource, pace, done);
   }
 
+  /** The head of a live key. It may include commands of a partly applied entry, which are committed. */
+  liveHead(key: ByteString): Head | undefined {
+    return existingOf(this.memtables.head(key));
+  }
+
   /** The current record of a key. */
   get(key: ByteString): KeyRecord | undefined {
     return readAt(this.memtables, key, this.applied.revision);
@@ -467,10 +478,11 @@ export class StateMachine {
    */
   freeze(): Iterable<StoreOperation> | undefined {
     assert(this.context === undefined, 'cannot flush while an entry is partly applied');
-    if (this.applied.appliedIndex === this.frozen.appliedIndex) return undefined;
+    if (this.applied.appliedIndex === this.frozen.appliedIndex && !this.dataSize.isUnsaved) return undefined;
     const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
     for (const table of this.tables.all) table.takeOperations(operations);
+    this.dataSize.save(operations, this.change.content);
     const tables = this.tables.hash();
     operations.push({
       type: 'put',
@@ -516,7 +528,7 @@ export class StateMachine {
       this.removal.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.change.content.set(applied.contentHigh, applied.contentLow);
     }
-    if (this.applied.revision === 0) this.dataSize.startEmpty();
+    this.dataSize.load(this.store, applied);
     this.frozen = this.applied;
     this.durable = this.applied;
     this.hashes.push(this.applied.appliedIndex, this.applied.stateHigh, this.applied.stateLow);

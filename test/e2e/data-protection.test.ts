@@ -48,7 +48,6 @@ test('at the quota every protocol rejects puts, other writes go on, and a delete
   await first.stop();
 
   const { kv, url, metric } = await startOne(settings, { dataDirectory: first.dataDirectory });
-  await until(async () => (await metric('store_quota_exceeded')) === 1, 'the data to be measured');
   const etcd = async (path: string, body: object): Promise<unknown> =>
     (await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })).json();
   await expect(kv.put('k', 'v')).rejects.toMatchObject({
@@ -71,6 +70,12 @@ test('at the quota every protocol rejects puts, other writes go on, and a delete
     warningBytes: 8_000,
   });
 
+  await until(async () => (await metric('store_quota_exceeded')) === 1, 'the quota alarm');
+
+  // Writes that do not grow the data.
+  expect((await fetch(`${url}/v1/kv/small`, { method: 'PUT', body: 'y' })).ok).toBe(true);
+  const rename = [{ request_delete_range: { key: btoa('small') } }, { request_put: { key: btoa('tiny') } }];
+  expect(await etcd('kv/txn', { success: rename })).toMatchObject({ succeeded: true });
   await kv.keepLeaseAlive(lease);
   await kv.revokeLease(lease);
   await kv.access.putUser({ name: 'ada' });

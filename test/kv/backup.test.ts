@@ -79,6 +79,7 @@ describe('a restored store', () => {
         expect(after.revision).toBe(before.revision + raisedBy);
         expect(after.compactedRevision).toBe(before.compactedRevision + raisedBy);
         expect(after.appliedIndex).toBe(restored.index);
+        expect(after.dataBytes).toBe(before.dataBytes);
         for (let at = Math.max(1, before.compactedRevision); at <= before.revision; at++) {
           expect(stateAt(after, store, at, raisedBy)).toEqual(stateAt(before, source, at));
         }

@@ -64,6 +64,7 @@ describe('flushes', () => {
       'put R/',
       'put S/',
       'put M/',
+      'put M/',
     ]);
     const last = operations.at(-1);
     if (last?.type !== 'put') throw new Error('the batch must end with a put');

@@ -111,6 +111,7 @@ describe('records', () => {
       applied: 'M/applied',
       superseded: 'G/x',
       removal: 'M/removal',
+      size: 'M/size',
       staging: 'M/staging',
     };
     for (const [name, key] of Object.entries(keys)) {
@@ -139,7 +140,7 @@ describe('records', () => {
       flipped[flipped.length - 1] = (flipped[flipped.length - 1] ?? 0) ^ 1;
       expect(() => kind.decode(key, flipped)).toThrow(/^store record /);
     }
-    expect([...seen].sort()).toEqual(['E/', 'G/', 'L/', 'M/applied', 'R/', 'S/', 'T/', 'V/']);
+    expect([...seen].sort()).toEqual(['E/', 'G/', 'L/', 'M/applied', 'M/size', 'R/', 'S/', 'T/', 'V/']);
     expect(() => recordKinds.version.decode('V/short', new Uint8Array(60))).toThrow(
       /is not a history record/,
     );

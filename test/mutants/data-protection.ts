@@ -28,7 +28,11 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP1',
     'the quota rejects deletes',
-    ['server/resources/store-quota.ts', ' || !operationRules[operation.kind].growsStore(operation)', ''],
+    [
+      'server/resources/store-quota.ts',
+      '!operationRules[operation.kind].growsStore(operation))\n      return undefined;',
+      "false) return undefined;\n    if (operation.kind === 'delete') return this.noSpace('');",
+    ],
     levels,
   ),
   mutant(

@@ -10,6 +10,7 @@ import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
 import { deploymentMutants } from './deployment.js';
 import { dataProtectionMutants } from './data-protection.js';
+import { quotaBackupMutants } from './quota-backups.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
@@ -80,6 +81,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...scrubMutants,
   ...dataProtectionMutants,
+  ...quotaBackupMutants,
   ...recoveryMutants,
   ...etcdApiMutants,
   ...taskMutants,

@@ -9,7 +9,9 @@ import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
+import { headGrowth } from '../data-size.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
+import { putSize } from '../records/size-record.js';
 import { noSkipLinks, skipsOf } from '../records/skip-list.js';
 import {
   appliedKey,
@@ -95,6 +97,8 @@ export class RestoreWriter {
   private operations: StoreOperation[] = [];
   private readonly changes = new Map<ByteString, RestoredChange>();
   private bytes = 0;
+  /** The size of the live keys and values. */
+  private dataBytes = 0;
 
   /**
    * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
@@ -200,6 +204,7 @@ export class RestoreWriter {
     // Some compacted history may still be present. The node's normal garbage collection removes it.
     const removal = encodeGcProgress({ begun: compactedRevision, done: 0 });
     this.operations.push({ type: 'put', key: gcProgressKey, value: removal });
+    this.operations.push(putSize(this.dataBytes, content));
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
@@ -263,6 +268,7 @@ export class RestoreWriter {
       this.savedContent.add(...savedHash);
       if (leaseId !== 0) this.attach(leaseId, key);
     }
+    this.dataBytes += headGrowth(key, replaced, next);
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.bytes += record.length + key.length;

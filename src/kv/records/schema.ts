@@ -12,6 +12,7 @@
 //   A/<item>             a user, role or token, or the switch of access control (access-record.ts)
 //   M/applied            the applied index, revision and hashes; last in every batch
 //   M/removal            the progress of garbage collection in this store
+//   M/size               the size of the live keys and values (records/size-record.ts)
 //   M/staging            replaces M/applied while a snapshot is being received, and records its progress
 // Numbers are big endian, so V sorts in history order. Decoding is strict: an invalid length, kind or number
 // is CORRUPT.

@@ -105,8 +105,12 @@ function begin(
       removeTables(store, [...orderedKinds(kinds)], (failure) => {
         if (failure !== undefined) return done(failure, undefined);
         store.fetchRange(tombstoneRange('', undefined, 1, false), (readError, { length }) => {
-          if (readError !== undefined) done(readError, undefined);
-          else done(undefined, new SnapshotWriter(store, staging, length > 0, software, kinds));
+          let writer: SnapshotWriter | undefined;
+          const create = (): void => {
+            writer = new SnapshotWriter(store, staging, length > 0, software, kinds);
+          };
+          const writerError = readError ?? failureOf(create);
+          done(writerError, writer);
         });
       });
     });

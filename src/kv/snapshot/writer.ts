@@ -11,6 +11,7 @@ import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
+import { headGrowth } from '../data-size.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
 import { noSkipLinks, skipsOf, unknownMilestones, type SkipLink } from '../records/skip-list.js';
 import {
@@ -34,6 +35,7 @@ import {
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
+import { putSize, readSavedSize, sizeKey } from '../records/size-record.js';
 import { isNextPosition, mayEndGap } from '../revision-gaps.js';
 import { ContentHash, hashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
@@ -79,6 +81,8 @@ export class SnapshotWriter {
   private hasTombstones: boolean;
   /** The key of the last table record; `undefined` while history is being received. */
   private lastOfTables: ByteString | undefined;
+  /** The size of the live keys and values so far; `undefined` if an older release began the transfer. */
+  private dataBytes: number | undefined;
   private ended = false;
 
   /** `staging` describes the store, which must hold no table records. */
@@ -89,6 +93,9 @@ export class SnapshotWriter {
     software: Software,
     kinds: TableKinds,
   ) {
+    const saved = readSavedSize(store.getSync(sizeKey), staging);
+    if (staging.revision === 0) this.dataBytes = 0;
+    else if (saved?.isCurrent === true) this.dataBytes = saved.dataBytes;
     this.store = store;
     this.software = software;
     this.kinds = orderedKinds(kinds);
@@ -126,10 +133,12 @@ export class SnapshotWriter {
     for (const [key, change] of pending.changes) {
       pushHead(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
+      if (this.dataBytes !== undefined) this.dataBytes += headGrowth(key, change.before, change.head);
     }
     this.through = position;
     this.compactedRevision = pending.compactedRevision;
     this.content.set(content.high, content.low);
+    if (this.dataBytes !== undefined) operations.push(putSize(this.dataBytes, content));
     operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.staging()) });
     return operations;
   }

@@ -17,6 +17,8 @@ export interface PendingWrite {
   readonly bytes: Uint8Array;
   /** If access control authorized the write, this has its principal and its authorization, which are logged. */
   readonly command: ClientCommand;
+  /** The most that it can add to the data that the store quota limits. Default 0. */
+  readonly growthBytes?: number | undefined;
 }
 
 /** The writes of one entry. */
@@ -55,6 +57,7 @@ export class Proposals {
   /** Totals over all queued and in-flight writes, checked against the limits. */
   private commands = 0;
   private bytes = 0;
+  private growthBytes = 0;
 
   /** `principalLevel` is the first format level at which commands carry their principal. */
   constructor(limits: ProposalLimits, principalLevel: number, observer?: ProposalObserver) {
@@ -71,6 +74,10 @@ export class Proposals {
     return this.bytes;
   }
 
+  get pendingGrowthBytes(): number {
+    return this.growthBytes;
+  }
+
   get hasQueued(): boolean {
     return this.queued.length > 0;
   }
@@ -82,6 +89,7 @@ export class Proposals {
       return false;
     this.commands++;
     this.bytes += write.bytes.length;
+    this.growthBytes += write.growthBytes ?? 0;
     this.queued.push(write);
     this.observer?.writeQueued(write.bytes.length);
     return true;
@@ -192,6 +200,7 @@ export class Proposals {
   private release(write: PendingWrite): void {
     this.commands--;
     this.bytes -= write.bytes.length;
+    this.growthBytes -= write.growthBytes ?? 0;
   }
 }
 
@@ -200,11 +209,17 @@ export class Proposals {
  * authorized command has it already, and an anonymous one has none.
  */
 function withPrincipal(write: PendingWrite): PendingWrite {
-  const { caller, requestId, bytes, command } = write;
+  const { caller, requestId, bytes, command, growthBytes } = write;
   const { session, operation, guard, authorization } = command;
   const principal = loggedNameOf(caller.principal);
   if (principal === undefined || authorization !== undefined) return write;
-  return { caller, requestId, bytes, command: clientCommand(session, operation, guard, principal) };
+  return {
+    caller,
+    requestId,
+    bytes,
+    command: clientCommand(session, operation, guard, principal),
+    growthBytes,
+  };
 }
 
 function hasAuthorization({ command }: PendingWrite): boolean {

@@ -5,8 +5,9 @@ import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
+import { entryLimits } from '../../wire/limits.js';
 import type { ReplicaHandle } from '../replica/services.js';
-import type { Caller } from './caller.js';
+import { isStorageFailure, type Caller } from './caller.js';
 import { FormatUpgrade } from './format-upgrade.js';
 import { checkCommandLevel, checkPrincipalLevel } from './level-check.js';
 import { Proposals } from './proposals.js';
@@ -61,6 +62,7 @@ export class RequestService {
       proposals: this.proposals,
       reads: this.reads,
       checkWrite: (command, caller) => this.checkWrite(command, caller),
+      growthBound: (command) => replica.quota.growthBound(command),
       clock,
       statuses: this.statuses,
       sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
@@ -148,9 +150,9 @@ export class RequestService {
    * client must learn that the write took effect.
    */
   private checkSpace(command: ClientCommand, isNewest: boolean): KvorumError | undefined {
-    const { freeSpace, quota, context } = this.replica;
+    const { freeSpace, context } = this.replica;
     const diskError = freeSpace.checkWrite(command);
-    const error = diskError ?? quota.checkWrite(command);
+    const error = diskError ?? this.checkQuota(command, isNewest);
     if (error === undefined) return undefined;
     if (context.stateMachine.hasResult(command.session) && freeSpace.hasSpaceToDelete()) return undefined;
     if (isNewest || diskError !== undefined) return error;
@@ -160,5 +162,20 @@ export class RequestService {
       'UNAVAILABLE',
       'the new leader has not confirmed the size of the store yet; retry',
     );
+  }
+
+  private checkQuota(command: ClientCommand, isNewest: boolean): KvorumError | undefined {
+    const { quota, context } = this.replica;
+    const { raft, stateMachine } = context;
+    // A new leader has not decoded the entries before its own first one, so each counts as the largest write.
+    const unappliedEntries = isNewest ? 0 : Math.max(0, raft.lastIndex - stateMachine.appliedIndex - 1);
+    const pendingBytes = this.proposals.pendingGrowthBytes + unappliedEntries * entryLimits.payloadBytesMax;
+    try {
+      return quota.checkWrite(command, pendingBytes);
+    } catch (error) {
+      if (!KvorumError.is(error) || !isStorageFailure(error)) throw error;
+      context.fail(error);
+      return new KvorumError('UNAVAILABLE', 'the leader cannot read its store; retry');
+    }
   }
 }

@@ -57,6 +57,8 @@ export interface RequestsOptions {
   readonly sessionLimiter: SessionLimiter;
   /** The error that prevents this write now, or `undefined`. */
   checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
+  /** The most that the write can add to the data that the store quota limits. */
+  growthBound?(command: ClientCommand): number;
   /**
    * The session's slot (a short id that replaces the session id in later writes) as of the last applied
    * entry, or `undefined` if it has none.
@@ -196,9 +198,16 @@ export class Requests {
       const { session } = command;
       if (session.sequence === 1 && !isBySlot(session))
         this.options.sessionLimiter.claim(caller, session.sessionId);
+      const growthBytes = this.options.growthBound?.(command);
       const first = !this.options.proposals.hasQueued;
       if (
-        !this.options.proposals.add({ caller, requestId: frame.requestId, bytes: frame.command, command })
+        !this.options.proposals.add({
+          caller,
+          requestId: frame.requestId,
+          bytes: frame.command,
+          command,
+          growthBytes,
+        })
       ) {
         throw new KvorumError(
           'OVERLOADED',

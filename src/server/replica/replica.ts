@@ -105,7 +105,7 @@ export class Replica implements LoopSink {
     this.lease = new LeaseGuard(context);
     this.observeTimestamps(options.recovered.log.recentEntries);
     this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
-    this.quota = new StoreQuota(context);
+    this.quota = new StoreQuota(context, () => this.writer.flushSoon());
     this.writer = new StoreWriter(context, {
       mayFreeze: () => !this.applier.isMidEntry,
       onProgress: () => {
@@ -126,6 +126,7 @@ export class Replica implements LoopSink {
     this.hashes = this.createHashComparison((error) => options.markCorruption(error));
     this.repairGate = options.isCatchingUp ? this.createRepairGate(() => options.caughtUp()) : undefined;
     this.armTick();
+    this.quota.check();
     // An initial step makes the core hand out the entries that were committed but not applied before the
     // restart.
     this.loop.step({ kind: 'timeout' });

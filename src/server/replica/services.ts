@@ -22,7 +22,7 @@ export interface ReplicaHandle {
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;
-  readonly quota: Pick<StoreQuota, 'checkWrite' | 'usage' | 'shortage'>;
+  readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBound' | 'usage' | 'shortage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadId: number;
   /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */

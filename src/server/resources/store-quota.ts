@@ -1,21 +1,24 @@
 // Enforces `store.quotaBytes` on the leader, and warns on every node before the quota is reached. The quota
 // limits the size of the live keys and values, not of history or files, which shrink only long after a delete
-// and differ between nodes. The size is not replicated state: each replica measures it once and then updates
-// it with each write.
+// and differ between nodes. The size is not replicated state: each replica tracks and saves it
+// (kv/data-size.ts).
 
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ClientCommand } from '../../kv/commands.js';
+import type { ClientCommand, PutOperation, TransactionOperation } from '../../kv/commands.js';
+import { estimateGrowth, growthBound, type GrowthSource } from '../../kv/growth.js';
 import { operationRules } from '../../kv/operations/index.js';
 import type { Pace, StateMachine } from '../../kv/state-machine.js';
 import type { QuotaUsage } from '../../wire/clients/status.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { ServerEnv } from '../events.js';
+import { classifyWrite, reserveBytes, shareBytes } from './quota-reserve.js';
 
 export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
-  readonly stateMachine: Pick<StateMachine, 'dataBytes' | 'measureData'>;
+  readonly stateMachine: GrowthSource &
+    Pick<StateMachine, 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'sizeOf'>;
   fail(error: Error): void;
 }
 
@@ -29,20 +32,37 @@ const eventKinds = {
 
 /** The pause between two slices of the measurement. A slice takes about as long as this pause. */
 const pauseMs: Millis = 1;
+/** How many leases a full store may gain. Workers and lock holders need one each. */
+const reservedLeases = 1_024;
 
 export function quotaLevelOf(usage: QuotaUsage | undefined): QuotaLevel {
   if (usage === undefined || usage.dataBytes < usage.warningBytes) return 'normal';
   return usage.dataBytes < usage.quotaBytes ? 'warning' : 'exceeded';
 }
 
+function describeShortage(dataBytes: number, quotaBytes: number): string {
+  return `the store quota is reached: keys and values take ${dataBytes} bytes, and store.quotaBytes is ${quotaBytes}`;
+}
+
 export class StoreQuota {
   private readonly context: StoreQuotaContext;
+  private readonly measured: () => void;
+  /**
+   * The reserve lies above this size. It is the quota, unless the data exceeded quota and reserve when this
+   * replica first knew its size, as after the quota was lowered. It then follows the data down to the quota.
+   */
+  private baseBytes: number | undefined;
+  /** The number of leases when the store was last below its quota, or when this replica started. */
+  private baseLeases: number;
   private reportedLevel: QuotaLevel = 'normal';
   private isMeasuring = false;
   private isHalted = false;
 
-  constructor(context: StoreQuotaContext) {
+  /** `measured` is called when a scan has found the size, which should then be saved. */
+  constructor(context: StoreQuotaContext, measured: () => void) {
     this.context = context;
+    this.measured = measured;
+    this.baseLeases = context.stateMachine.sizeOf('leases');
   }
 
   /** `undefined` if there is no quota, or the data has not been measured yet. */
@@ -57,29 +77,104 @@ export class StoreQuota {
   get shortage(): string | undefined {
     const { usage } = this;
     if (usage === undefined || quotaLevelOf(usage) !== 'exceeded') return undefined;
-    return `the store quota is reached: keys and values take ${usage.dataBytes} bytes, and store.quotaBytes is ${usage.quotaBytes}`;
+    return describeShortage(usage.dataBytes, usage.quotaBytes);
   }
 
-  /** Measures the data if that is still needed, and reports a change of level. Called once per heartbeat. */
+  /** Measures the data if that is still needed, and reports a change of level. Called at the start and once per heartbeat. */
   check(): void {
     const { config, stateMachine, env } = this.context;
     if (config.store.quotaBytes > 0 && stateMachine.dataBytes === undefined) this.measure();
     const { usage } = this;
     const level = quotaLevelOf(usage);
+    if (usage !== undefined) this.updateBase(usage);
     if (usage === undefined || level === this.reportedLevel) return;
     this.reportedLevel = level;
     env.report({ kind: eventKinds[level], dataBytes: usage.dataBytes, quotaBytes: usage.quotaBytes });
   }
 
-  /** Returns `NO_SPACE` if the write must be rejected; otherwise `undefined`. */
-  checkWrite({ operation }: ClientCommand): KvorumError | undefined {
-    const { shortage } = this;
-    if (shortage === undefined || !operationRules[operation.kind].growsStore(operation)) return undefined;
-    return new KvorumError('NO_SPACE', `${shortage}; delete keys, or raise the quota`);
+  /** The most that the write can add. It counts as pending from its admission until it is applied. */
+  growthBound({ operation }: ClientCommand): number {
+    return this.context.config.store.quotaBytes === 0 ? 0 : growthBound(operation);
+  }
+
+  /**
+   * Returns `NO_SPACE` if the write must be rejected, a retryable error if that is not known yet, and otherwise
+   * `undefined`. `pendingBytes` is the most that the writes before it can still add.
+   */
+  checkWrite({ operation }: ClientCommand, pendingBytes: number): KvorumError | undefined {
+    const { config, stateMachine } = this.context;
+    if (config.store.quotaBytes === 0 || !operationRules[operation.kind].growsStore(operation))
+      return undefined;
+    const { usage } = this;
+    if (operation.kind === 'put' || operation.kind === 'transaction') {
+      return usage === undefined
+        ? this.checkUnmeasured(operation, pendingBytes)
+        : this.checkGrowth(operation, pendingBytes, usage);
+    }
+    if (usage === undefined) return undefined;
+    this.updateBase(usage);
+    const hasLeases = stateMachine.sizeOf('leases') < this.baseLeases + reservedLeases;
+    return hasLeases
+      ? undefined
+      : this.noSpace(`, and the ${reservedLeases} leases of its reserve are in use`);
   }
 
   halt(): void {
     this.isHalted = true;
+  }
+
+  private checkGrowth(
+    operation: PutOperation | TransactionOperation,
+    pendingBytes: number,
+    usage: QuotaUsage,
+  ): KvorumError | undefined {
+    const { dataBytes, quotaBytes } = usage;
+    const baseBytes = this.updateBase(usage);
+    // The bound holds whatever the pending writes do, so only the bound may admit a write beside them.
+    const boundBytes = dataBytes + pendingBytes + growthBound(operation);
+    const isBelow = dataBytes < quotaBytes;
+    if (isBelow && boundBytes <= quotaBytes + shareBytes('ordinary', quotaBytes)) return undefined;
+    const growth = estimateGrowth(operation, this.context.stateMachine);
+    const kind = classifyWrite(growth);
+    if (kind === 'ordinary' && !isBelow) return this.noSpace('');
+    const limitBytes = baseBytes + shareBytes(kind, quotaBytes);
+    if (boundBytes <= limitBytes) return undefined;
+    if (growth.worstBytes > Math.max(0, limitBytes - dataBytes)) {
+      return this.noSpace(`, and a write of ${growth.worstBytes} more bytes does not fit in its reserve`);
+    }
+    // The estimate counts the keys that the write replaces, and a pending write may count the same keys.
+    if (pendingBytes === 0) return undefined;
+    return new KvorumError(
+      'OVERLOADED',
+      'the pending writes may exceed store.quotaBytes; send fewer at a time',
+    );
+  }
+
+  /** Until the scan has ended, the data may grow by an ordinary write's share of the reserve. */
+  private checkUnmeasured(
+    operation: PutOperation | TransactionOperation,
+    pendingBytes: number,
+  ): KvorumError | undefined {
+    const { config, stateMachine } = this.context;
+    const { quotaBytes } = config.store;
+    const { outdatedBytes, growthBytes } = stateMachine.unmeasuredSize;
+    const fits = growthBytes + pendingBytes + growthBound(operation) <= shareBytes('ordinary', quotaBytes);
+    if (fits && outdatedBytes + growthBytes < quotaBytes) return undefined;
+    if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstBytes <= 0) return undefined;
+    return new KvorumError('UNAVAILABLE', 'the leader is measuring its data for store.quotaBytes; retry');
+  }
+
+  private updateBase({ dataBytes, quotaBytes }: QuotaUsage): number {
+    if (dataBytes < quotaBytes) this.baseLeases = this.context.stateMachine.sizeOf('leases');
+    this.baseBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
+    this.baseBytes = Math.max(quotaBytes, Math.min(this.baseBytes, dataBytes));
+    return this.baseBytes;
+  }
+
+  private noSpace(detail: string): KvorumError {
+    const { config, stateMachine } = this.context;
+    const reason = describeShortage(stateMachine.dataBytes ?? 0, config.store.quotaBytes);
+    return new KvorumError('NO_SPACE', `${reason}${detail}; delete keys, or raise the quota`);
   }
 
   private measure(): void {
@@ -93,7 +188,9 @@ export class StoreQuota {
     stateMachine.measureData(pace, (error) => {
       // After any other error, such as a compaction during the scan, the next check starts again.
       this.isMeasuring = false;
-      if (!this.isHalted && KvorumError.is(error, 'CORRUPT')) this.context.fail(error);
+      if (this.isHalted) return;
+      if (error === undefined) this.measured();
+      else if (KvorumError.is(error, 'CORRUPT')) this.context.fail(error);
     });
   }
 }

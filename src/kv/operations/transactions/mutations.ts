@@ -7,7 +7,7 @@ import { kvLimits, type MutateStep } from '../../commands.js';
 
 const integer = /^(0|-?[1-9]\d{0,17})$/;
 /** No valid integer is longer. */
-const integerBytesMax = 19;
+export const integerBytesMax = 19;
 const limit = 10n ** 18n;
 
 /** Parses an integer. Returns `undefined` if the bytes are not a valid one. */

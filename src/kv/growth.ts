@@ -1,0 +1,176 @@
+// Estimates how much an operation will grow the live data (data-size.ts), so that the leader can apply the store
+// quota before it proposes. The estimates never affect the result of a command.
+
+import { assertNever } from '../base/assert.js';
+import type { ByteString } from '../base/bytes.js';
+import {
+  kvLimits,
+  type ClientOperation,
+  type Compare,
+  type KeyRecord,
+  type MutateStep,
+  type PutOperation,
+  type TransactionOperation,
+  type TransactionStep,
+} from './commands.js';
+import { dataBytesOf } from './data-size.js';
+import { holds } from './operations/keys/condition.js';
+import { numberHolds } from './operations/transactions/compare.js';
+import { integerBytesMax, mutated } from './operations/transactions/mutations.js';
+import { isSpan, type PlainStep } from './operations/transactions/walk.js';
+import type { Head } from './records/schema.js';
+
+/** The current state. Both methods return `undefined` for a missing key. */
+export interface GrowthSource {
+  liveHead(key: ByteString): Head | undefined;
+  get(key: ByteString): KeyRecord | undefined;
+}
+
+/** What an operation would do to the current state. Sizes are negative if the data shrinks. */
+export interface Growth {
+  /** The growth on the branches that the compares select now. */
+  readonly bytes: number;
+  /** The growth on the worst branches. */
+  readonly worstBytes: number;
+  /** It deletes an existing key, or a range. */
+  readonly deletes: boolean;
+  /** Every value that it writes is attached to a lease. */
+  readonly isLeased: boolean;
+  /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
+  readonly isFenced: boolean;
+}
+
+/** The most that an operation can add to any state. It needs no reads. */
+export function growthBound(operation: ClientOperation): number {
+  return operation.kind === 'put' || operation.kind === 'transaction' ? stepBound(operation) : 0;
+}
+
+/** Reads the heads of the keys that the operation names. A range deletion counts as freeing nothing. */
+export function estimateGrowth(operation: PutOperation | TransactionOperation, source: GrowthSource): Growth {
+  const selected = new Walk(source, 'selected');
+  const bytes = selected.step(operation);
+  const worstBytes = new Walk(source, 'all').step(operation);
+  const { deletes, isLeased, fences, written } = selected;
+  return { bytes, worstBytes, deletes, isLeased, isFenced: fences.some((key) => !written.has(key)) };
+}
+
+function stepBound(step: TransactionStep): number {
+  switch (step.kind) {
+    case 'put':
+      return step.keepValue === true ? 0 : dataBytesOf(step.key, step.value.length);
+    case 'putStamped':
+      return dataBytesOf(step.prefix, step.value.length) + kvLimits.stampBytes;
+    case 'mutate':
+      return dataBytesOf(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
+    case 'transaction':
+      return Math.max(sum(step.success, stepBound), sum(step.failure, stepBound));
+    case 'delete':
+    case 'deleteRange':
+    case 'get':
+    case 'range':
+    case 'readable':
+      return 0;
+    default:
+      return assertNever(step);
+  }
+}
+
+function sum(steps: readonly TransactionStep[], measure: (step: TransactionStep) => number): number {
+  return steps.reduce((bytes, step) => bytes + measure(step), 0);
+}
+
+/** Adds up the growth of steps. Where it follows both branches of a transaction, the larger one counts. */
+class Walk {
+  deletes = false;
+  isLeased = true;
+  readonly fences: ByteString[] = [];
+  readonly written = new Set<ByteString>();
+  private readonly source: GrowthSource;
+  private readonly branches: 'selected' | 'all';
+  /** The keys whose deletion is counted on the current path. A transaction may delete a key twice. */
+  private freed = new Set<ByteString>();
+
+  constructor(source: GrowthSource, branches: 'selected' | 'all') {
+    this.source = source;
+    this.branches = branches;
+  }
+
+  readonly step = (step: TransactionStep): number =>
+    step.kind === 'transaction' ? this.transaction(step) : this.plainStep(step);
+
+  private transaction({ compare, success, failure }: TransactionOperation): number {
+    const outcomes = this.branches === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
+    if (outcomes.includes(false)) return sum(failure, this.step);
+    if (!outcomes.includes(undefined)) return sum(success, this.step);
+    const before = failure.length === 0 ? undefined : new Set(this.freed);
+    const successBytes = sum(success, this.step);
+    if (before === undefined) return Math.max(successBytes, 0);
+    const afterSuccess = this.freed;
+    this.freed = before;
+    const failureBytes = sum(failure, this.step);
+    for (const key of afterSuccess) this.freed.add(key);
+    return Math.max(successBytes, failureBytes);
+  }
+
+  /** Returns `undefined` for a compare that needs more than one head. */
+  private evaluate(compare: Compare): boolean | undefined {
+    if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
+    const isTrue = numberHolds(compare, this.source.liveHead(compare.of));
+    const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
+    if (isTrue && isFence) this.fences.push(compare.of);
+    return isTrue;
+  }
+
+  private plainStep(step: PlainStep): number {
+    switch (step.kind) {
+      case 'put':
+        return this.put(step);
+      case 'putStamped':
+        this.isLeased &&= step.leaseId !== undefined;
+        return stepBound(step);
+      case 'mutate':
+        return this.mutate(step);
+      case 'delete':
+        return this.delete(step.key);
+      case 'deleteRange':
+        this.deletes = true;
+        return 0;
+      case 'get':
+      case 'range':
+      case 'readable':
+        return 0;
+      default:
+        return assertNever(step);
+    }
+  }
+
+  private put(step: PutOperation): number {
+    const head = this.source.liveHead(step.key);
+    this.written.add(step.key);
+    this.isLeased &&= step.leaseId !== undefined;
+    if (step.keepValue === true || (this.branches === 'selected' && !holds(step.condition, head))) return 0;
+    return head === undefined ? stepBound(step) : step.value.length - head.valueBytes;
+  }
+
+  private mutate(step: MutateStep): number {
+    const head = this.source.liveHead(step.key);
+    this.written.add(step.key);
+    this.isLeased = false;
+    if (head === undefined) return stepBound(step);
+    if (step.how === 'append') return step.operand.length;
+    // A longer value is no integer, so the transaction has no effect.
+    if (head.valueBytes > integerBytesMax) return 0;
+    const after = mutated(step, this.source.get(step.key)?.value);
+    return after === undefined ? 0 : after.length - head.valueBytes;
+  }
+
+  private delete(key: ByteString): number {
+    const head = this.source.liveHead(key);
+    this.written.add(key);
+    if (head === undefined) return 0;
+    this.deletes = true;
+    if (this.freed.has(key)) return 0;
+    this.freed.add(key);
+    return -dataBytesOf(key, head.valueBytes);
+  }
+}

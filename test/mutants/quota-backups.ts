@@ -1,0 +1,93 @@
+// Mutants of the saved size, the quota's reserve and the verification of backups.
+
+import type { Mutant } from './mutant.js';
+
+type Row = readonly [
+  name: string,
+  file: string,
+  find: string,
+  replace: string,
+  testFile: string,
+  test: string,
+];
+
+const quota = 'server/resources/store-quota.ts';
+const quotaTests = 'test/server/store-quota.test.ts';
+const verifierTests = 'test/backup/verifier.slow.test.ts';
+const altered = 'a backup with correct checksums is rejected for each kind of missing or altered content';
+
+const rows: readonly Row[] = [
+  [
+    'verification ignores the content hash',
+    'backup/verifier.ts',
+    'return checkContent(this.state, this.position.revision, content);',
+    'return;',
+    verifierTests,
+    altered,
+  ],
+  [
+    'verification accepts a gap in history',
+    'backup/verifier.ts',
+    'this.checkPositions(part.versions);',
+    'this.position = part.versions.at(-1) ?? this.position;',
+    verifierTests,
+    altered,
+  ],
+  [
+    'retention counts an invalid backup',
+    'server/backup/backup-directory.ts',
+    '(await this.isRestorable(file, header, step))',
+    'true',
+    'test/server/scheduled-backups.test.ts',
+    'retention does not count a backup that cannot be restored',
+  ],
+  [
+    'a flush does not save the size',
+    'kv/state-machine.ts',
+    'this.dataSize.save(operations, this.change.content);',
+    '',
+    quotaTests,
+    'the quota holds from the first write after a restart',
+  ],
+  [
+    'an outdated size is trusted',
+    'kv/data-size.ts',
+    'saved?.isCurrent === true',
+    'saved !== undefined',
+    quotaTests,
+    'a size that an older release has outdated is measured again',
+  ],
+  [
+    'freed bytes are credited to concurrent writes',
+    quota,
+    'if (pendingBytes === 0) return undefined;',
+    'return undefined;',
+    quotaTests,
+    'concurrent writes cannot spend the same freed bytes twice',
+  ],
+  [
+    'a key that is deleted twice is credited twice',
+    'kv/growth.ts',
+    'if (this.freed.has(key)) return 0;',
+    '',
+    quotaTests,
+    'writes that do not grow the data are admitted, however large',
+  ],
+  [
+    'a restart renews the reserve',
+    quota,
+    'dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes',
+    'dataBytes',
+    quotaTests,
+    'each kind of write fills only its share of the reserve, and a restart adds nothing',
+  ],
+];
+
+export const quotaBackupMutants: readonly Mutant[] = rows.map(
+  ([name, file, find, replace, testFile, test], at) => ({
+    id: `QB${at + 1}`,
+    name,
+    edits: [{ file, find, replace }],
+    test: { file: testFile, name: test },
+  }),
+);
