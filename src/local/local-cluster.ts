@@ -7,6 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
+import { hasSignals } from '../base/platform.js';
 import { commandPath } from './paths.js';
 
 export interface LocalNode {
@@ -151,7 +152,7 @@ export class LocalCluster {
         finish(exit);
         this.options.onExit?.(nodeId, exit);
       };
-      child.once('close', end);
+      onceClosed(child, end);
       child.once('error', (error) => {
         lastLines.push(error.message);
         if (child.pid === undefined) end(1, null);
@@ -177,12 +178,17 @@ export class LocalCluster {
     return this.running.get(nodeId)?.child.pid;
   }
 
-  /** Signals a node's process. Any signal but SIGSTOP and SIGCONT marks its exit as expected. */
+  /**
+   * Signals a node's process. Any signal but SIGSTOP and SIGCONT marks its exit as expected. On Windows, closing
+   * the IPC channel takes the place of SIGTERM, SIGCONT does nothing, and SIGSTOP throws.
+   */
   signal(nodeId: string, signal: NodeJS.Signals): void {
     const entry = this.running.get(nodeId);
     if (entry === undefined) return;
     if (signal !== 'SIGSTOP' && signal !== 'SIGCONT') entry.expected = true;
-    entry.child.kill(signal);
+    const { child } = entry;
+    if (hasSignals || (signal !== 'SIGTERM' && signal !== 'SIGCONT')) child.kill(signal);
+    else if (signal === 'SIGTERM' && child.connected) child.disconnect();
   }
 
   /** Waits for the node's current process to exit. Returns `undefined` if it is not running. */
@@ -245,6 +251,19 @@ export class LocalCluster {
       this.options.onLine?.(nodeId, line);
     });
   }
+}
+
+/** Calls back when the process has exited and its output has been read. */
+function onceClosed(
+  child: ChildProcess,
+  callback: (code: number | null, signal: NodeJS.Signals | null) => void,
+): void {
+  if (hasSignals) return void child.once('close', callback);
+  // Node emits no `close` event once the parent has closed the IPC channel.
+  child.once('exit', (code, signal) => {
+    if (child.stderr?.closed === false) child.stderr.once('close', () => callback(code, signal));
+    else callback(code, signal);
+  });
 }
 
 /**

@@ -21,7 +21,10 @@ export class Child {
     const { token, ...rest } = settings;
     const env = { ...process.env, KVORUM_TOKEN: token };
     // In its own process group, the child survives Ctrl-C and can finish the open orders.
-    const child = fork(this.script, [JSON.stringify({ name: this.name, ...rest })], { env, detached: true });
+    const child = fork(this.script, [JSON.stringify({ name: this.name, ...rest })], {
+      env,
+      detached: process.platform !== 'win32',
+    });
     this.#process = child;
     child.on('exit', (code, signal) => {
       this.port = undefined;

@@ -2,6 +2,7 @@
 // Linux.
 
 import { readFileSync } from 'node:fs';
+import { hasProcFiles } from '../../base/platform.js';
 import type { KvorumClient } from '../../client/index.js';
 
 export interface ProcessMemory {
@@ -87,6 +88,7 @@ function processorMicroseconds(processes: readonly NodeProcess[]): Map<string, n
 
 /** Reads a file in /proc. Returns an empty string if it is unavailable. */
 function readProcess(pid: number, name: string): string {
+  if (!hasProcFiles) return '';
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
   } catch {

@@ -1,6 +1,7 @@
 // Reads the running processes and their environments from Linux's /proc.
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { hasProcFiles } from '../../base/platform.js';
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -71,6 +72,7 @@ export function hasVariable(pid: number, name: string): boolean | undefined {
 }
 
 function readProcFile(pid: number, name: string): string | undefined {
+  if (!hasProcFiles) return undefined;
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'latin1');
   } catch {

@@ -6,6 +6,7 @@ import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process'
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
+import { hasSignals } from '../../base/platform.js';
 import { runningJobs, signalJob, type Job } from './job.js';
 import { processInfo } from './process-table.js';
 import { Watchdog } from './watchdog.js';
@@ -110,7 +111,7 @@ export class Supervisor implements AsyncDisposable {
     for (const job of this.#jobs) {
       signalJob(job, signal);
       // A stopped process handles SIGTERM only after it continues.
-      if (signal === 'SIGTERM') signalJob(job, 'SIGCONT');
+      if (signal === 'SIGTERM' && hasSignals) signalJob(job, 'SIGCONT');
     }
   }
 

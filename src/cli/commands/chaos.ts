@@ -6,6 +6,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { assertNever } from '../../base/assert.js';
+import { hasSignals } from '../../base/platform.js';
 import { connect } from '../../client/index.js';
 import type { ObservedNode } from '../../chaos/observer.js';
 import { formatCount } from '../../chaos/format.js';
@@ -174,7 +175,7 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
     throw new UsageError(
       '--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints',
     );
-  const faults = chooseFaults(flags);
+  const faults = injectableFaults(chooseFaults(flags));
   const seed = flags.seed ?? randomInt(2 ** 32 - 1);
   const durationMs =
     (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
@@ -225,6 +226,17 @@ function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly 
   throw new UsageError(
     `--faults ${other} (${faultKinds[other].words}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
   );
+}
+
+/** Leaves out the faults that this platform cannot inject, and reports that. */
+function injectableFaults(faults: readonly FaultName[]): readonly FaultName[] {
+  if (hasSignals || !faults.includes('pause')) return faults;
+  const reason = 'Windows has no SIGSTOP';
+  const others = faults.filter((name) => name !== 'pause');
+  if (others.length === 0)
+    throw new UsageError(`--faults pause cannot be injected, because ${reason}: choose other faults`);
+  printMessage(`leaving out the fault pause, because ${reason}`);
+  return others;
 }
 
 async function ownNodes(count: number): Promise<ObservedNode[]> {

@@ -3,7 +3,7 @@
 
 import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import { connect, type KvorumClient } from '../../client/index.js';
 import type { DevReport } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
@@ -20,6 +20,7 @@ import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
 import { paint, printMessage, writeLine } from '../terminal/output.js';
 import { commandPath, shortPath } from '../../local/paths.js';
+import { onParentExit } from '../terminal/parent-exit.js';
 import { Progress } from '../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
 import { DevMonitor, secondsSince, toleranceOf } from './dev-monitor.js';
@@ -33,6 +34,7 @@ interface DevFlags {
   readonly dataDir: string;
   readonly port?: number;
   readonly tls?: boolean;
+  readonly stopWithParent?: boolean;
 }
 
 export function addDevCommand(program: Command): void {
@@ -60,12 +62,17 @@ export function addDevCommand(program: Command): void {
       '--tls',
       'use mutual TLS with generated certificates; a data directory that has certificates always uses them',
     )
+    .option(
+      '--stop-with-parent',
+      'also stop when the parent process exits, such as the shell of an npm script',
+    )
     .action(async (flags: DevFlags) => {
       const ports = choosePorts(flags);
       await checkPortsFree(ports);
       makeDirectory('--data-dir', flags.dataDir);
       ignoreInGit(flags.dataDir, ['/cluster.json', '/certs/', ...ports.map((_port, at) => `/n${at + 1}/`)]);
       const session = new DevSession(flags.dataDir, ports, flags.tls === true || savedTls(flags.dataDir));
+      if (flags.stopWithParent === true) onParentExit(() => session.stop());
       process.exitCode = await session.run();
     });
 }
@@ -140,6 +147,10 @@ class DevSession {
       flagsOf: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
     this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
+  }
+
+  stop(): void {
+    this.requestStop(exitCodes.ok);
   }
 
   /** Resolves with the exit code when every node has ended. */
@@ -221,12 +232,16 @@ class DevSession {
     ];
   }
 
-  /** The shell commands that export the client's TLS files. */
+  /** The shell commands that export the client's TLS files; on Windows, for PowerShell. */
   private variables(): string[] {
     const { tls } = this.cluster;
     if (tls === undefined) return [];
     const files = { KVORUM_CA: tls.ca, KVORUM_CERT: tls.cert, KVORUM_CERT_KEY: tls.key };
-    return Object.entries(files).map(([name, path]) => `  export ${name}=${JSON.stringify(path)}`);
+    return Object.entries(files).map(([name, path]) =>
+      process.platform === 'win32'
+        ? `  $env:${name} = '${path.replaceAll("'", "''")}'`
+        : `  export ${name}=${JSON.stringify(path)}`,
+    );
   }
 
   private onSignal(): void {
@@ -337,6 +352,6 @@ class DevSession {
 
 /** How to invoke this program: with npx if it is installed as a package, otherwise by its path. */
 function commandName(): string {
-  if (commandPath.includes('/node_modules/')) return 'npx kvorum';
+  if (commandPath.split(sep).includes('node_modules')) return 'npx kvorum';
   return `node ${shortPath(commandPath)}`;
 }

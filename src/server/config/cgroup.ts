@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { hasProcFiles } from '../../base/platform.js';
 
 /** Returns the text of a file, or an empty string if it cannot be read. */
 export type ReadText = (path: string) => string;
@@ -67,10 +68,11 @@ function unescapeField(field: string): string {
 }
 
 function readText(path: string): string {
+  if (!hasProcFiles) return '';
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    // The system is not Linux, or the controller is not enabled at this level.
+    // The controller is not enabled at this level.
     return '';
   }
 }

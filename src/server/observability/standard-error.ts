@@ -2,6 +2,7 @@
 // the log lines, but not the node.
 
 import { close, constants, fstatSync, openSync, write, writeSync } from 'node:fs';
+import { hasProcFiles } from '../../base/platform.js';
 import type { LogOutput } from './log-sink.js';
 
 const descriptor = 2;
@@ -26,6 +27,7 @@ export function openStandardError(): LogOutput {
  * still does not block then, because Node makes these descriptors non-blocking.
  */
 function reopenNonBlocking(): number | undefined {
+  if (!hasProcFiles) return undefined;
   try {
     const kind = fstatSync(descriptor);
     if (!kind.isFIFO() && !kind.isCharacterDevice()) return undefined;

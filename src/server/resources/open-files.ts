@@ -3,6 +3,7 @@
 // modules load, and loading needs descriptors too.
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { hasProcFiles } from '../../base/platform.js';
 
 export interface OpenFiles {
   /** The limit on open descriptors of all kinds, including sockets. */
@@ -45,10 +46,11 @@ export function softLimitIn(text: string): number | undefined {
 }
 
 function procLimit(): number | undefined {
+  if (!hasProcFiles) return undefined;
   try {
     return softLimitIn(readFileSync('/proc/self/limits', 'latin1'));
   } catch {
-    // Not Linux.
+    // A sandbox may hide /proc.
     return undefined;
   }
 }
@@ -68,6 +70,7 @@ function limitOf(value: unknown): number | undefined {
 }
 
 function countOpen(): number | undefined {
+  if (!hasProcFiles) return undefined;
   try {
     // Exclude the descriptor of this directory listing.
     return readdirSync('/proc/self/fd').length - 1;

@@ -3,6 +3,7 @@
 // operations, which cannot wait long.
 
 import * as fs from 'node:fs';
+import { devNull } from 'node:os';
 import type { Millis, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
@@ -43,7 +44,7 @@ const shortageText = /Too many open files|No file descriptors available/i;
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
 const systemCalls: DescriptorCalls = {
-  open: () => fs.openSync(process.platform === 'win32' ? 'NUL' : '/dev/null', 'r'),
+  open: () => fs.openSync(devNull, 'r'),
   close: (descriptor) => fs.closeSync(descriptor),
   pause: (ms) => void Atomics.wait(sleeper, 0, 0, ms),
 };
