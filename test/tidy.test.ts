@@ -52,7 +52,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   storage: {
     code: ['base'],
     types: ['raft', 'kv'],
-    modules: ['node:child_process', 'node:fs', 'node:path', 'node:zlib', 'level', 'classic-level'],
+    modules: ['node:child_process', 'node:fs', 'node:os', 'node:path', 'node:zlib', 'level', 'classic-level'],
   },
   certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
   backup: {
@@ -126,7 +126,13 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
       'sim',
       'chaos',
     ],
-    files: ['src/base/assert.ts', 'src/base/escapes.ts', 'src/base/json.ts', 'src/base/text.ts'],
+    files: [
+      'src/base/assert.ts',
+      'src/base/escapes.ts',
+      'src/base/json.ts',
+      'src/base/platform.ts',
+      'src/base/text.ts',
+    ],
     modules: ['node:*', 'commander', 'yaml'],
   },
 };

@@ -105,7 +105,7 @@ test.each(isFullRun ? ['win32', 'darwin'] : ['win32'])(
       '--seconds',
       '8',
       '--seed',
-      '1',
+      '3',
       '--clients',
       '1',
       '--faults',

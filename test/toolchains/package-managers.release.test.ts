@@ -34,7 +34,6 @@ const pnpm = `@pnpm/exe.${machine}`;
 const bun = `@oven/bun-${machine.replace('arm64', 'aarch64')}`;
 const tools = [`${pnpm}@12`, 'yarn@1', '@yarnpkg/cli-dist@4', `${bun}@1`];
 const pnpmSettings = 'allowBuilds:\n  classic-level: false\n  msgpackr-extract: false\n';
-const installTimeoutMs = 15 * 60_000;
 
 const managers: readonly Manager[] = [
   { name: 'npm', add: 'npm install', cli: 'npx kvorum', node: 'node' },
@@ -89,7 +88,7 @@ beforeAll(async () => {
   ];
   await untilPrints(startProgram(join(await output('git', '--exec-path'), 'git-daemon'), flags), /Ready/);
   git = { url: `git://127.0.0.1:${port}/kvorum.git`, commit: await output('git', 'rev-parse', 'HEAD') };
-}, installTimeoutMs);
+});
 
 afterAll(cleanUpAll);
 
@@ -158,7 +157,7 @@ test('the manual gives these steps', () => {
   }
 });
 
-describe('from the tarball', { timeout: installTimeoutMs }, () => {
+describe('from the tarball', () => {
   test.each(managers)('$name installs a working package', async (manager) => {
     const project = new Project(manager, 'tarball');
     await project.run(manager.add, [tarball]);
@@ -169,7 +168,7 @@ describe('from the tarball', { timeout: installTimeoutMs }, () => {
   });
 });
 
-describe('from git', { timeout: installTimeoutMs }, () => {
+describe('from git', () => {
   test.each(managers.filter(({ name }) => name !== 'Bun'))(
     '$name builds a working package',
     async (manager) => {
