@@ -1,4 +1,4 @@
-// Decodes the log entries of the legacy release a046669, so that its data can be migrated. A payload is
+// Decodes the log entries of the first release, so that its data can be migrated. A payload is
 // little endian: u8 format (1), f64 cluster time, f64 wall time, u32 count, then each command as a u32 length
 // and a MessagePack array.
 

@@ -1,4 +1,4 @@
-// Recognises a data directory of the legacy release a046669, whose data must be migrated, and reads its JSON
+// Recognises a data directory of the first release, whose data must be migrated, and reads its JSON
 // files. This code never writes to the directory.
 
 import { readFileSync } from 'node:fs';
@@ -40,7 +40,7 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
   if (record?.['state'] !== 'formed') {
     throw new KvorumError(
       'CONFIG',
-      `${dataDirectory} was created by release a046669 for a node that never joined a cluster: it holds no data, remove it`,
+      `${dataDirectory} was created by the first release (data format 1) for a node that never joined a cluster: it holds no data, remove it`,
     );
   }
   // Without `current.json`, an old store that a snapshot has replaced could be mistaken for the current
@@ -53,14 +53,14 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
 }
 
 /**
- * Rejects a directory of release a046669 by throwing `FORMAT` with the migration steps. It also throws the
+ * Rejects a directory of the first release by throwing `FORMAT` with the migration steps. It also throws the
  * errors of `readLegacyMember`. Does nothing for any other directory.
  */
 export function refuseLegacyDirectory(dataDirectory: string): void {
   if (!isLegacyDirectory(dataDirectory)) return;
   const { nodeId } = readLegacyMember(dataDirectory);
   const steps = [
-    `${dataDirectory} holds data of release a046669, which must be migrated; nothing was changed.`,
+    `${dataDirectory} holds data of the first release (data format 1), which must be migrated; nothing was changed.`,
     '1. Stop all nodes.',
     `2. Save a majority of them, each to its own file: kvorum backup save ${nodeId}.backup --data-dir ${dataDirectory} (and so on).`,
     '3. Find the backup with the highest term and index: kvorum backup verify FILES.',

@@ -1,4 +1,4 @@
-// Decodes the store records of the legacy release a046669 (store format 2), so that its data can be migrated.
+// Decodes the store records of the first release (store format 2), so that its data can be migrated.
 // All numbers are big endian, and every record's checksum is verified.
 
 import { numberAt, type ByteString } from '../base/bytes.js';

@@ -1,4 +1,4 @@
-// A minimal model of the session table of the legacy release a046669. A migration uses it to decide whether
+// A minimal model of the session table of the first release. A migration uses it to decide whether
 // that release executed a logged command. The log also holds retries and commands of expired sessions, and
 // replaying those would create writes that never happened.
 

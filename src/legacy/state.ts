@@ -1,4 +1,4 @@
-// Reconstructs the final state of a node of the legacy release a046669, for migration. It verifies the
+// Reconstructs the final state of a node of the first release, for migration. It verifies the
 // history in a copy of the node's store, replays the remaining log entries by that release's rules, and lists
 // every version for a backup.
 

@@ -40,7 +40,7 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
     ['revision', String(revision)],
     ['history', history],
     ...(header.keepsRevisions === true
-      ? [['migration', 'from release a046669: a restore keeps the revisions']]
+      ? [['migration', 'from the first release (data format 1): a restore keeps the revisions']]
       : []),
     ['log', `up to log index ${index} (term ${term}), written ${dateOf(header.wallTimeMs)}`],
     ...uncommittedRows(header),

@@ -21,7 +21,7 @@ export interface SavedState {
   readonly supersededBytes: number;
   /**
    * If true, a restore keeps the revision numbers. It is set only in backups that migrate data from the
-   * legacy release a046669.
+   * first release (data format 1).
    */
   readonly keepsRevisions?: boolean;
   /** If true, values may have up to 1.5 MiB instead of 1 MiB. The etcd API writes such values. */

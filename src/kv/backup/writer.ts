@@ -1,7 +1,7 @@
 // Builds the store of a new cluster from a backup. The data is preserved, but no client can mistake the new
 // cluster for the old one: all revisions rise by at least 2^32 and earlier ones count as compacted, sessions
 // and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
-// from release a046669 (`keepsRevisions`) keeps the revision numbers.
+// from the first release (`keepsRevisions`) keeps the revision numbers.
 //
 // An incomplete backup never produces a store (integrity.ts).
 

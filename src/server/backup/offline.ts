@@ -94,7 +94,7 @@ export interface Contents {
 class DataDirCopy {
   private readonly options: OfflineBackupOptions;
   private readonly disk: NodeDisk;
-  /** Whether the data directory has the legacy format, which release a046669 wrote. */
+  /** Whether the data directory has data format 1, which the first release wrote. */
   private readonly isLegacy: boolean;
   /** Cleanup steps, run in reverse order. */
   private readonly cleanups: (() => Promise<void>)[] = [];

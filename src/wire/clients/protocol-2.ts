@@ -1,4 +1,4 @@
-// Rejects clients of the legacy protocol 2 (release a046669) so that the application sees the reason. Those
+// Rejects clients of the legacy protocol 2 (the first release) so that the application sees the reason. Those
 // clients retry any failed handshake until the call times out, but report an error response at once. The node
 // therefore completes the handshake and responds to every request with an error. No request is executed.
 
