@@ -68,3 +68,6 @@ export function bearerTokenOf(headers: ApiRequest['headers']): string | undefine
 export function addressOf({ address, isLocal }: Origin): string {
   return isLocal ? '' : address;
 }
+
+/** The header with the error code of the 403 response that rejects a connection before its first frame. */
+export const codeHeader = 'kvorum-code';

@@ -1,6 +1,8 @@
 // A seeded PRNG (xoshiro128**), the only source of randomness in the pure modules and the simulator, so a
 // seed determines a whole run. Not for secrets: a real node takes session ids and nonces from `Entropy`.
 
+import type { Entropy } from './env.js';
+
 export class Prng {
   private a: number;
   private b: number;
@@ -64,4 +66,9 @@ export class Prng {
     for (let i = 0; i < length; i++) result[i] = this.uint32() & 0xff;
     return result;
   }
+}
+
+export function randomUint32(entropy: Entropy): number {
+  const bytes = entropy.bytes(4);
+  return new DataView(bytes.buffer, bytes.byteOffset, 4).getUint32(0);
 }

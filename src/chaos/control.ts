@@ -1,9 +1,10 @@
 // The interfaces through which a chaos run controls its processes: the nodes, the mirror, and the load
-// processes that act as clients. The CLI implements these interfaces, so the run knows no executables or
+// processes that act as clients. `chaos/runner` implements them, so the run knows no executables or
 // paths. An implementation must stop every process it started, however the run ends.
 
 import type { EventOf } from '../server/events.js';
 import type { LoadCommand, LoadReport } from './load/messages.js';
+import type { TlsOptions } from '../client/index.js';
 
 export interface ChaosNode {
   readonly id: string;
@@ -116,3 +117,8 @@ export interface LoadProcess {
 
 /** Starts a load process. `onReport` receives all its reports. */
 export type LaunchLoad = (onReport: (report: LoadReport) => void) => LoadProcess;
+
+/** Returns a callback, so that a client rereads the certificates, which a run may replace. */
+export function reloadingTls(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
+  return tls === undefined ? undefined : () => tls;
+}

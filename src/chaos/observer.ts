@@ -11,7 +11,7 @@ import {
   type TlsOptions,
 } from '../client/index.js';
 import { pause, type RunClock } from './clock.js';
-import { reloadingTls } from './credentials.js';
+import { reloadingTls } from './control.js';
 
 export interface ObservedNode {
   readonly id: string;

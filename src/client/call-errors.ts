@@ -9,7 +9,7 @@ import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests
 import { operationRule } from './engine/requests.js';
 import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
-import { isFinalRejection } from './engine/final-rejection.js';
+import { isFinalRejection } from './engine/failures.js';
 
 export interface CallContext {
   readonly operation: string;

@@ -8,7 +8,7 @@ import type { StatusResponse } from '../wire/clients/responses.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
 import type { EngineStatus } from './engine/requests.js';
-import { isFinalRejection } from './engine/final-rejection.js';
+import { isFinalRejection } from './engine/failures.js';
 
 /** The time limit per node, even if the call's timeout is longer. */
 const nodeTimeoutMs = 2_000;

@@ -5,6 +5,7 @@
 import { KvorumError } from '../base/errors.js';
 import { isAborted, listenTo, reasonOf, stopListening } from './abort-signals.js';
 import type { ClientEngine } from './engine/engine.js';
+import { timeoutMsMax } from '../wire/limits.js';
 
 export class WaitScope {
   readonly #stops: (() => void)[] = [];
@@ -94,4 +95,12 @@ export function waitScopeOf(engine: ClientEngine, what: string, limits: WaitLimi
     scope.endAfter(engine, waitMs, timeoutError);
   }
   return scope;
+}
+
+/**
+ * The `timeoutMs` of one of several requests that share a deadline. It is rounded up and clamped, because
+ * rounding could push the longest timeout over the limit.
+ */
+export function timeLeftMs(deadlineMs: number, nowMs: number): number {
+  return Math.min(Math.max(1, Math.ceil(deadlineMs - nowMs)), timeoutMsMax);
 }

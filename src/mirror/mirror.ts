@@ -3,8 +3,7 @@
 // stopped. If the target may have missed changes, the mirror fails with an error that says what to do.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
-import { takeoverRevision } from './takeover-revision.js';
-import { raiseOrWarn } from './raise-revision.js';
+import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
 import { copySteps, isMirrored } from './copy.js';
 import { Follower } from './follow.js';

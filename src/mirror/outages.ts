@@ -1,6 +1,7 @@
 // Retries a mirror's requests while a cluster is unreachable, and records the reason for progress reports.
 // Only permanent errors stop the mirror.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type Entry, type Kvorum, type RangeOptions } from '../client/index.js';
 
 export interface MirrorEnv {
@@ -75,3 +76,13 @@ export async function* entriesOf(
     }
   }
 }
+
+/** The real clock and timers. */
+export const systemEnv: MirrorEnv = {
+  nowMs: () => performance.now(),
+  pause: (delayMs) => sleep(delayMs),
+  every: (intervalMs, callback) => {
+    const timer = setInterval(callback, intervalMs);
+    return () => clearInterval(timer);
+  },
+};

@@ -3,6 +3,8 @@
 // mirror` use this.
 
 import { KvorumError, type Kvorum, type WriteOptions } from '../client/index.js';
+import type { Revision } from '../kv/commands.js';
+import { marginAfterLoss } from '../kv/revision-gaps.js';
 
 /**
  * Raises the cluster's revision, or returns a warning if its format level does not support that. This is not
@@ -20,4 +22,12 @@ export async function raiseOrWarn(
     if (!KvorumError.is(error, 'UNSUPPORTED')) throw error;
     return `warning: the target is below format level 7, so its revisions and fencing tokens may be lower than the source's. Before clients write to it, run "kvorum upgrade" and "kvorum raise-revision ${revision}" there`;
   }
+}
+
+/**
+ * Returns a revision above any that the other cluster may have issued after `lastKnown`. Uses the same margin
+ * as a restore.
+ */
+export function takeoverRevision(lastKnown: Revision): Revision {
+  return lastKnown + marginAfterLoss(lastKnown, Date.now());
 }

@@ -3,8 +3,7 @@
 // from writing to the target.
 
 import { KvorumError, type Kvorum } from '../client/index.js';
-import { takeoverRevision } from './takeover-revision.js';
-import { raiseOrWarn } from './raise-revision.js';
+import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
 export interface TakeOver {

@@ -12,7 +12,7 @@ import type { Stores } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
 import { AccessMarker } from '../storage/data-dir/access-marker.js';
-import { isNoSpace } from '../storage/disk/no-space.js';
+import { isNoSpace } from '../storage/disk/errno.js';
 import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';

@@ -18,7 +18,7 @@ import { RequestService } from './api/request-service.js';
 import type { Requests } from './api/requests.js';
 import { MemberChanges } from './members/member-changes.js';
 import { healthOf } from './observability/health.js';
-import { randomUint32 } from './replica/random.js';
+import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import { WatchHub } from './watch/hub.js';
 

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Identity, Origin, Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
-import { codeHeader } from '../wire/clients/rejection.js';
+import { codeHeader } from '../base/http.js';
 import { originOf } from './admission.js';
 import type { ApiMounts } from './api-mounts.js';
 import type { TransportEvent } from './events.js';

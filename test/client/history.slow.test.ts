@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { wallStartMs } from '../../src/sim/world/epoch.js';
+import { wallStartMs } from '../../src/sim/world/scheduler.js';
 
 let cluster: TestCluster;
 let kv: Kvorum;

@@ -43,7 +43,7 @@ export const recoveryMutants: readonly Mutant[] = [
     name: 'a switch-over raises only to the last mirrored revision',
     test: mirror('revisions and fencing tokens do not fall at a switch-over'),
     edits: [
-      { file: 'mirror/takeover-revision.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
+      { file: 'mirror/raise-revision.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
     ],
   },
   {

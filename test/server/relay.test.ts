@@ -5,7 +5,7 @@ import { Prng } from '../../src/base/prng.js';
 import type { Caller, Principal, ResponseFrame } from '../../src/server/api/caller.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import { forwarderLimits } from '../../src/server/relay/forwarder.js';
-import type { RelayState } from '../../src/server/peers/relay-links.js';
+import type { RelayState } from '../../src/server/peers/links.js';
 import { Relay } from '../../src/server/relay/relay.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';

@@ -16,7 +16,7 @@ import { repairStorage } from '../../src/server/lifecycle/repair.js';
 import { writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { firstCurrent, readCurrent } from '../../src/storage/data-dir/current.js';
 import { writeCorruptionMarker, type Corruption } from '../../src/storage/data-dir/corruption-marker.js';
-import { isNoSpace } from '../../src/storage/disk/no-space.js';
+import { isNoSpace } from '../../src/storage/disk/errno.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { appliedAt, StorageBench } from './storage-world.js';
 

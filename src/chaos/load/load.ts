@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
 import { Prng } from '../../base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../sim/history/file.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls } from '../control.js';
 import { pause, RunClock } from '../clock.js';
 import type { LockRecord } from '../lock-check.js';
 import type { LeaseRecord } from '../lease-check.js';

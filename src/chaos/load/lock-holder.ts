@@ -4,7 +4,7 @@
 
 import { connect, KvorumError, type KvorumClient, type Term, type TlsOptions } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls } from '../control.js';
 import { pause, type RunClock } from '../clock.js';
 import type { LockRecord } from '../lock-check.js';
 

@@ -10,7 +10,7 @@ import {
   type WatchPosition,
 } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls } from '../control.js';
 import { pause, type RunClock } from '../clock.js';
 import type { WatcherRecord } from '../watch-check.js';
 

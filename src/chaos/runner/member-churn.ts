@@ -5,8 +5,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pause } from '../clock.js';
-import type { ChaosNode, Departure } from '../control.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls, type ChaosNode, type Departure } from '../control.js';
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { makeJoinToken, localMemberAt } from '../../server/local-data-dir.js';
 

@@ -4,14 +4,13 @@
 
 import { randomUUID } from 'node:crypto';
 import { pause } from '../clock.js';
-import type { MirrorResult, MirrorControl } from '../control.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls, type MirrorResult, type MirrorControl } from '../control.js';
 import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { freePorts, LocalCluster } from '../../local/local-cluster.js';
 import { isMirrored } from '../../mirror/copy.js';
 import { Mirror } from '../../mirror/mirror.js';
 import { recordKey } from '../../mirror/record.js';
-import { systemEnv } from '../../mirror/system-env.js';
+import { systemEnv } from '../../mirror/outages.js';
 
 export interface MirroringOptions {
   /** The directory of the single-node target cluster. */

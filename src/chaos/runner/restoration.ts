@@ -5,8 +5,7 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { defined } from '../../base/assert.js';
 import { pause } from '../clock.js';
-import type { ChaosNode } from '../control.js';
-import { reloadingTls } from '../credentials.js';
+import { reloadingTls, type ChaosNode } from '../control.js';
 import { connect, KvorumError, type TlsOptions } from '../../client/index.js';
 import { openOfflineBackup } from '../../server/backup/offline.js';
 import { localMemberAt } from '../../server/local-data-dir.js';

@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { integerListParser, integerParser, timeoutOption, wordListParser } from '../terminal/options.js';

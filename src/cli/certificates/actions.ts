@@ -9,11 +9,10 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { alignColumns, paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { ask } from '../terminal/prompt.js';
 import { dayOf, initCa, trustedIn } from './ca.js';
-import { readClusterFile } from './cluster-file.js';
 import { warnedDays } from './defaults.js';
 import { commandFor } from './files.js';
 import { certificatesAt, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
-import { issueCertificates, signRequests, type Issued } from './issue.js';
+import { issueCertificates, signRequests, readClusterFile, type Issued } from './issue.js';
 import { renewCertificates, type Renewal } from './renewal.js';
 import { nextStep, takeStep, type RotationStep } from './rotation.js';
 

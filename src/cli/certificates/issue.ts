@@ -12,8 +12,9 @@ import { clusterOf, generateKey, type Subject } from '../../certificates/issue.j
 import { readRequest, createRequest } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { hasCa, pemOf, Signer, trustedIn, validFor } from './ca.js';
-import type { ClusterFile } from './cluster-file.js';
 import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
+import { splitAddress } from '../../server/config/address.js';
+import { loadClusterFile } from '../../server/config/cluster-file.js';
 
 export interface IssueOptions {
   readonly kind: 'node' | 'user';
@@ -162,4 +163,22 @@ export function allHostsOf(name: string, hosts: readonly string[]): string[] {
   const distinct = [...new Set(all)];
   if (distinct.length <= hostsMax) return distinct;
   throw new UsageError(`${name} has ${distinct.length} hosts; a certificate can list at most ${hostsMax}`);
+}
+
+export interface ClusterFile {
+  readonly path: string;
+  /** `undefined` if the file has no name. */
+  readonly name: string | undefined;
+  /** The host of each member's address, by node ID. */
+  readonly hosts: ReadonlyMap<string, string>;
+}
+
+/** Throws `CONFIG`, naming the file and the field. */
+export function readClusterFile(path: string): ClusterFile {
+  const { name, members } = loadClusterFile(path);
+  return {
+    path,
+    name,
+    hosts: new Map(members.map(({ nodeId, address }) => [nodeId, splitAddress(address).host])),
+  };
 }

@@ -5,8 +5,7 @@ import { Option, type Command } from 'commander';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import type * as Actions from '../certificates/actions.js';
 import { renewedDays, warnedDays } from '../certificates/defaults.js';
-import { aliasedOption } from '../terminal/aliased-option.js';
-import { integerParser } from '../terminal/options.js';
+import { integerParser, aliasedOption } from '../terminal/options.js';
 
 export function addCertificateCommands(program: Command): void {
   const cert = program

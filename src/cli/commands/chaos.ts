@@ -28,12 +28,11 @@ import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/r
 import { localCertificates } from '../certificates/local.js';
 import { renewCertificates } from '../certificates/renewal.js';
 import { nextStep, takeStep } from '../certificates/rotation.js';
-import { aliasedOption } from '../terminal/aliased-option.js';
 import { visible } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { freePorts } from '../../local/local-cluster.js';
 import { parseAddresses } from '../terminal/endpoints.js';
-import { integerParser, wordListParser } from '../terminal/options.js';
+import { integerParser, wordListParser, aliasedOption } from '../terminal/options.js';
 import { paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 

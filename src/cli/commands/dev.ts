@@ -7,7 +7,7 @@ import { join, sep } from 'node:path';
 import { connect, type KvorumClient } from '../../client/index.js';
 import type { DevReport } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import { visible } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';

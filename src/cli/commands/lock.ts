@@ -3,7 +3,6 @@
 
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
-import { aliasedOption } from '../terminal/aliased-option.js';
 import { escapeBytes } from '../../base/escapes.js';
 import { ChildExitError, Finding, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
@@ -16,6 +15,7 @@ import {
   parseTtl,
   timeOption,
   withClient,
+  aliasedOption,
   type ClientFlags,
 } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';

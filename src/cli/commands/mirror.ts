@@ -6,7 +6,7 @@ import { Option, type Command } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { accessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
-import { systemEnv } from '../../mirror/system-env.js';
+import { systemEnv } from '../../mirror/outages.js';
 import { clusterNamed } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { interruptible } from '../terminal/interruption.js';

@@ -18,7 +18,7 @@ import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '..
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
 import { readAt } from '../read-requests.js';
-import { timeLeftMs } from '../time-left.js';
+import { timeLeftMs } from '../wait-scope.js';
 import * as given from './arguments.js';
 import { changesBetween, definitionsOf } from './difference.js';
 import type {

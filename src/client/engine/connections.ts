@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Member, ServerHello } from '../../wire/clients/responses.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
-import { isFinalRejection } from './final-rejection.js';
+import { isFinalRejection } from './failures.js';
 import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';

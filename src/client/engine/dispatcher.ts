@@ -13,7 +13,7 @@ import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
 import { SuspendDetector } from './liveness.js';
 import { Alarm } from './timer-queue.js';
-import { isFinalRejection } from './final-rejection.js';
+import { isFinalRejection } from './failures.js';
 
 /** How often a full buffer is polled. */
 const congestedMs = 5;

@@ -18,7 +18,7 @@ import { Connections, type Addresses } from './connections.js';
 import { EngineContext } from './context.js';
 import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from './env.js';
 import { Dispatcher } from './dispatcher.js';
-import { abandonedError, outcomeSuffix, deadlineError } from './failures.js';
+import { abandonedError, outcomeSuffix, deadlineError, isFinalRejection } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
 import { clockReadingOf, msBetween, type ClockReading } from './liveness.js';
 import { isUrgent, RequestQueues } from './request-queues.js';
@@ -41,7 +41,6 @@ import {
 import { Alarm, TimerQueue } from './timer-queue.js';
 import { transactionTooLarge } from './transaction-limits.js';
 import { errorOf, retryActionFor, losesSession, wasExecuted } from './retry-policy.js';
-import { isFinalRejection } from './final-rejection.js';
 
 export interface EngineOptions extends Addresses {
   readonly limits?: Partial<ClientLimits>;

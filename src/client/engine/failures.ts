@@ -4,6 +4,7 @@
 
 import { KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
 import type { PendingRequest } from './pending-request.js';
+import { isProtocolMismatch } from '../../wire/versions.js';
 
 /** The state of every address. */
 export interface DescribedConnections {
@@ -62,4 +63,9 @@ export function deadlineError(
 /** The message suffix for an outcome. */
 export function outcomeSuffix(outcome: Outcome): string {
   return outcome === 'unknown' ? '; it may have taken effect' : '';
+}
+
+/** Whether the error means that the node does not accept this client's identity or protocol version. */
+export function isFinalRejection(error: KvorumError | undefined): boolean {
+  return error !== undefined && (error.code === 'DENIED' || isProtocolMismatch(error));
 }

@@ -9,7 +9,7 @@ import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import type { ClockReading } from '../engine/liveness.js';
-import { timeLeftMs } from '../time-left.js';
+import { timeLeftMs } from '../wait-scope.js';
 
 export interface LeaseRequests {
   /** Grants a lease that this client does not keep alive. */

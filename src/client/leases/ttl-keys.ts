@@ -7,8 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { CallOptions } from '../options.js';
-import { WaitScope } from '../wait-scope.js';
-import { timeLeftMs } from '../time-left.js';
+import { WaitScope, timeLeftMs } from '../wait-scope.js';
 import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
 
 export interface TtlWrite {

@@ -6,7 +6,7 @@ import { randomFillSync } from 'node:crypto';
 // A named import, because CommonJS transforms (jest with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
-import { codeHeader } from '../../wire/clients/rejection.js';
+import { codeHeader } from '../../base/http.js';
 import { wireLimits } from '../../wire/limits.js';
 import { connectionHeader, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';

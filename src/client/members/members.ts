@@ -4,7 +4,7 @@
 import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
-import { timeLeftMs } from '../time-left.js';
+import { timeLeftMs } from '../wait-scope.js';
 import { idNamed, replacedIdNamed } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 

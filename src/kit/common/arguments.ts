@@ -1,6 +1,7 @@
-// Validates the arguments that all parts of the kit share: prefixes, names, ids, options and numbers.
+// Validates the arguments that all parts of the kit share: clients, prefixes, names, ids, options and numbers.
 
 import { KvorumError } from '../../base/errors.js';
+import type { Kvorum } from '../../client/index.js';
 import { describeArgument, fieldsOf, invalid, isArray } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
@@ -56,4 +57,11 @@ export function checkFunction<Fn>(value: Fn, what: string): Fn {
 /** Validates `keepMs`: at least ten minutes, and at most a hundred years. */
 export function checkKeepMs(value: unknown): number {
   return checkInteger(value, 'keepMs', kitLimits.keepMsMin, 36_500 * 86_400_000);
+}
+
+export function checkClient(kv: Kvorum, call: string): Kvorum {
+  if (typeof (kv as Partial<Kvorum> | null | undefined)?.clock?.nowMs === 'function') return kv;
+  throw invalid(
+    `${call} takes a client, from await connect(), as its first argument, not ${describeArgument(kv)}`,
+  );
 }

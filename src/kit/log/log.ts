@@ -3,8 +3,7 @@
 
 import type { Kvorum } from '../../client/index.js';
 import { timeoutOf } from '../../client/internal.js';
-import { checkFunction, checkKeepMs, checkOptions, checkPrefix } from '../common/arguments.js';
-import { checkClient } from '../common/client-check.js';
+import { checkFunction, checkKeepMs, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import type { HandlerContext } from '../common/context.js';
 import { forgetFollower } from './cursors.js';
 import { OpenFollower } from './follower.js';

@@ -4,10 +4,9 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, Lock } from '../../client/index.js';
 import { describeArgument, flagOf, invalid, isArray, signalOf, ttlOf } from '../../client/internal.js';
-import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
+import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { pause } from '../common/backoff.js';
 import { onlyKey, waitForChange } from '../common/changes.js';
-import { checkClient } from '../common/client-check.js';
 import { errorRecordOf } from '../common/errors.js';
 import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationStatus } from './layout.js';
 import { changedChecksumError, hasOtherChecksum } from './progress.js';

@@ -3,8 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { invalid, ttlOf } from '../../client/internal.js';
-import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
-import { checkClient } from '../common/client-check.js';
+import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { errorRecordOf } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
 import { OpenDiscovery } from './discovery.js';

@@ -3,8 +3,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
-import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
-import { checkClient } from '../common/client-check.js';
+import {
+  checkFunction,
+  checkKeepMs,
+  checkName,
+  checkOptions,
+  checkPrefix,
+  checkClient,
+} from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';

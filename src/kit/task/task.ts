@@ -1,8 +1,7 @@
 // `task`, the entry point of a durable work queue. It validates arguments and delegates to the other files.
 
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { checkFunction, checkName, checkOptions, checkPrefix } from '../common/arguments.js';
-import { checkClient } from '../common/client-check.js';
+import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
 import { formatOf, schemaless, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';

@@ -20,12 +20,12 @@ import { backupFields, type BackupConfig } from './backup.js';
 import { cgroupMemoryLimit } from './cgroup.js';
 import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
-import { membersMax } from './members.js';
 import { divideMemory } from './memory-budget.js';
 import {
   defaultNodeConfig,
   nodeSettings,
   validateNodeConfig,
+  membersMax,
   type NodeConfig,
   type SettingGroup,
 } from './node-config.js';

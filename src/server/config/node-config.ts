@@ -302,3 +302,6 @@ export function changedSettings(before: NodeConfig, after: NodeConfig): string[]
   });
   return before.leaderLease === after.leaderLease ? ofGroups : [...ofGroups, 'leaderLease'];
 }
+
+/** The maximum number of voting members in a cluster. */
+export const membersMax = 7;

@@ -20,7 +20,7 @@ import {
   stagingStoreName,
   type Current,
 } from '../../storage/data-dir/current.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { makeNextLog, openLog } from './data-dir.js';

@@ -15,7 +15,7 @@ import {
   readCorruptionMarker,
   writeCorruptionMarker,
 } from '../../storage/data-dir/corruption-marker.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
 import type { NodeStatus } from '../../wire/clients/status.js';

@@ -5,7 +5,7 @@
 
 import type { Disk, Timers } from '../../base/env.js';
 import { defined } from '../../base/assert.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import { writeClusterRecord, type MembersAt, type Membership } from '../cluster/cluster-record.js';
 import { noSpacePauseMs } from './install.js';
 

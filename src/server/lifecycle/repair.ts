@@ -11,7 +11,7 @@ import {
   type Current,
 } from '../../storage/data-dir/current.js';
 import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/corruption-marker.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import type { LogBase } from '../../storage/wal/wal.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import { bootstrapTerm, makeNextLog, openLog, type OpenedLog } from './data-dir.js';
@@ -35,7 +35,7 @@ export interface NewStorage {
 }
 
 /**
- * `done` gets `DISK` on an I/O error. If the disk was full (storage/disk/no-space.ts), nothing has changed
+ * `done` gets `DISK` on an I/O error. If the disk was full (storage/disk/errno.ts), nothing has changed
  * and the call can be retried.
  */
 export function repairStorage(

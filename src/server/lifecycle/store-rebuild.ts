@@ -12,7 +12,7 @@ import { appliedKey } from '../../kv/records/schema.js';
 import { copyVerified } from '../../kv/snapshot/copy.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import { stagingStoreName, writeCurrent, type Current } from '../../storage/data-dir/current.js';
 import type { BootOptions } from './data-dir.js';
 

@@ -5,7 +5,7 @@
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
-import { membersMax } from '../config/members.js';
+import { membersMax } from '../config/node-config.js';
 import { probeApplied } from './applied-probe.js';
 import { CatchUpRounds } from './catch-up-rounds.js';
 import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';

@@ -14,7 +14,7 @@ import {
 import { fieldLimits } from '../../wire/limits.js';
 import { suffixedId, isInstanceOf } from '../../wire/node-id.js';
 import { addressProblem } from '../config/address.js';
-import { membersMax } from '../config/members.js';
+import { membersMax } from '../config/node-config.js';
 import { describeJoinMismatch } from './join-retry.js';
 
 /** The limit on non-voters, both joining and permanent. More than this indicates an operator error. */

@@ -4,6 +4,7 @@ import type { LinkId, NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { PeerHello } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
+import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 
 /**
  * The handshake stage. `hello`: waiting for the hello. `proof`: waiting for the other side's proof. `empty`:
@@ -39,4 +40,14 @@ export interface Inbound extends PeerLink {
   termMax: Term;
   /** The term that the other side stated in its handshake. */
   handshakeTerm: Term;
+}
+
+/** `down`: a link to or from the peer is missing. `unsupported`: the peer runs a version without the relay. */
+export type RelayState = 'up' | 'down' | 'unsupported';
+
+/** The authenticated links between members. */
+export interface RelayLinks {
+  relayStateOf(peer: NodeId): RelayState;
+  /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
+  sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
 }

@@ -46,7 +46,7 @@ import {
   proofOf,
   authenticatedPeer,
 } from './local-identity.js';
-import type { Inbound, Outbound, PeerLink } from './links.js';
+import type { Inbound, Outbound, PeerLink, RelayLinks, RelayState } from './links.js';
 import {
   asError,
   checkAddressee,
@@ -56,7 +56,6 @@ import {
 } from './rejections.js';
 import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
-import type { RelayLinks, RelayState } from './relay-links.js';
 
 /** Limits how long a link can stay open without authenticating. */
 export const handshakeTimeoutMs = 5_000;

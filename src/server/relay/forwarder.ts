@@ -12,7 +12,7 @@ import type { PongResponse } from '../../wire/clients/responses.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
 import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import type { RelayLinks } from '../peers/relay-links.js';
+import type { RelayLinks } from '../peers/links.js';
 import { RelayOutbox } from './outbox.js';
 
 export type RelayedRequest = RequestFrame | PingRequest;

@@ -4,7 +4,7 @@
 
 import type { NodeId, Timers } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import type { RelayLinks } from '../peers/relay-links.js';
+import type { RelayLinks } from '../peers/links.js';
 
 const linkBufferBytesMax = 1_048_576;
 /** No event signals that a peer's link has drained, so a blocked outbox polls. */

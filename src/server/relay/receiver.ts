@@ -16,7 +16,7 @@ import {
 } from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
-import type { RelayLinks } from '../peers/relay-links.js';
+import type { RelayLinks } from '../peers/links.js';
 import type { RelayedResponse } from './forwarder.js';
 import { RelayOutbox } from './outbox.js';
 

@@ -34,7 +34,7 @@ import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
 import { barrierRequestIds, repairRequestIds } from '../../wire/peers/read-index-ids.js';
-import { randomUint32 } from './random.js';
+import { randomUint32 } from '../../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
 import { RaftLoop, type Leadership, type LoopSink } from './loop.js';

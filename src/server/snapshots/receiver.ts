@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Software } from '../../kv/format-level.js';
 import type { SnapshotEnd, SnapshotWriter } from '../../kv/snapshot/writer.js';
 import { recordsBytes, type StoreOperation, type Stores } from '../../kv/store.js';
-import { isNoSpace } from '../../storage/disk/no-space.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
 import type {
   SnapshotChunk,
   SnapshotOffer,

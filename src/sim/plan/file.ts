@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits } from '../../kv/commands.js';
 import { formatLevels } from '../../kv/format-level.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import { type StepKind, stepKindTable } from '../history/steps.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';

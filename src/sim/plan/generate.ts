@@ -6,7 +6,7 @@ import { Prng } from '../../base/prng.js';
 import { forceLeaderBeforeHealing, planCore } from './healed-quorum.js';
 import { planFaults } from './families.js';
 import { withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
-import { wallStartMs } from '../world/epoch.js';
+import { wallStartMs } from '../world/scheduler.js';
 import type { Knobs, MachinePlan, Plan } from './plan.js';
 import { withReadLevels } from './read-levels.js';
 import { scenarioNodesMin, applyScenario } from './scenarios.js';

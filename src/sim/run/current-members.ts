@@ -2,7 +2,7 @@
 // leader promotes learners automatically, so the convergence check must wait for that.
 
 import type { NodeId } from '../../base/env.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import type { ClusterMembers } from '../../wire/commands/members.js';
 import type { Machine } from '../world/machine/machine.js';
 

@@ -9,10 +9,9 @@ import type { ClusterSecret } from '../../server/peers/secret.js';
 import type { Plan } from '../plan/plan.js';
 import { createClient, type StartedClient } from '../world/client.js';
 import { VirtualDisk } from '../world/disk/disk.js';
-import { wallStartMs } from '../world/epoch.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualNetwork } from '../world/network/network.js';
-import type { Scheduler } from '../world/scheduler.js';
+import { wallStartMs, type Scheduler } from '../world/scheduler.js';
 
 const name = 'operator';
 const ordinal = 97;

@@ -2,7 +2,7 @@
 // INVALID_ARGUMENT with the given value and what is allowed.
 
 import { KvorumError } from '../../base/errors.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import type { Machine } from '../world/machine/machine.js';

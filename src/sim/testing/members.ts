@@ -3,7 +3,7 @@
 
 import { BackupDecoder } from '../../backup/decoder.js';
 import { KvorumError } from '../../base/errors.js';
-import { membersMax } from '../../server/config/members.js';
+import { membersMax } from '../../server/config/node-config.js';
 import { Operator } from '../run/operator.js';
 import type { World } from '../run/world.js';
 import type { Machine } from '../world/machine/machine.js';

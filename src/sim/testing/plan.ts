@@ -3,7 +3,7 @@
 // machines: delays, election timeouts and ids.
 
 import { defaultNodeConfig } from '../../server/config/node-config.js';
-import { wallStartMs } from '../world/epoch.js';
+import { wallStartMs } from '../world/scheduler.js';
 import type { MachinePlan, Plan } from '../plan/plan.js';
 
 const clockStartMsStep = 100_000;

@@ -8,7 +8,7 @@ import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
 import type { Violation } from '../checkers/violations.js';
 import { clientProcess } from '../world/client.js';
-import { wallStartMs } from '../world/epoch.js';
+import { wallStartMs } from '../world/scheduler.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
 import { AwaitedEngine, clientOver, type ClientContext } from './client.js';

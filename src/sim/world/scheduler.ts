@@ -211,3 +211,6 @@ export class Scheduler {
 function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.timeUs < b.timeUs || (a.timeUs === b.timeUs && a.sequence < b.sequence);
 }
+
+/** The wall-clock time at which a run starts: in 2023, so that timestamps look realistic. */
+export const wallStartMs = 1_700_000_000_000;

@@ -3,7 +3,7 @@
 // store is being opened or repaired, or is behind the log.
 
 import type { Disk } from '../../base/env.js';
-import { isNoSpace } from '../disk/no-space.js';
+import { isNoSpace } from '../disk/errno.js';
 import { writeJsonFile } from './json-file.js';
 
 const path = 'access.json';

@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { KvorumError } from '../../base/errors.js';
 import { Descriptors } from '../disk/descriptors.js';
-import { isNoSpace } from '../disk/no-space.js';
+import { isNoSpace } from '../disk/errno.js';
 import { writePrivateFile } from './permissions.js';
 
 const lockName = 'lock';

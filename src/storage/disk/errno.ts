@@ -1,4 +1,5 @@
-// Extracts the operating system's error code from a disk error.
+// Classifies disk errors. A full disk is the only transient disk failure, and it corrupts nothing if it occurs
+// before live data is changed.
 
 import { KvorumError } from '../../base/errors.js';
 
@@ -13,4 +14,11 @@ export function errnoOf(error: unknown): string | undefined {
   }
   if (error instanceof Error && 'code' in error && typeof error.code === 'string') return error.code;
   return undefined;
+}
+
+/** Whether the error means that the disk is full or the quota is exceeded. */
+export function isNoSpace(error: unknown): boolean {
+  if (KvorumError.is(error, 'NO_SPACE')) return true;
+  // LevelDB reports the system's error text, not the errno name.
+  return /ENOSPC|EDQUOT|No space left|quota exceeded/i.test(errnoOf(error) ?? '');
 }

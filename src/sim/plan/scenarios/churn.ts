@@ -3,7 +3,7 @@
 // runs), and some requests are duplicated. The final members must converge.
 
 import type { Prng } from '../../../base/prng.js';
-import { membersMax } from '../../../server/config/members.js';
+import { membersMax } from '../../../server/config/node-config.js';
 import { newerLevel } from '../../world/machine/versions.js';
 import { familyNames, planFaults } from '../families.js';
 import { leaderPlaceholder, type Fault, type Join, type MemberFault } from '../faults.js';

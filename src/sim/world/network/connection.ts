@@ -11,9 +11,9 @@ import { roll, streamOf } from '../hash-rng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
 import type { Conditions, RouteState } from './routes.js';
-import { withFlippedTermBit } from './bit-flip.js';
 
 export type { Conditions } from './routes.js';
+import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
 export type LinkMode = 'tcp' | 'datagram';
 
 /** What a connection needs to know of the network around it. */
@@ -312,4 +312,14 @@ export class Connection {
   private fraction(): number {
     return roll(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.rolls++);
   }
+}
+
+/** Returns the message with this bit set in its first term; `undefined` if it has no Raft frame. */
+export function withFlippedTermBit(message: Uint8Array, bit: number): Uint8Array | undefined {
+  const frames = decodePeerFrames(message);
+  const index = frames.findIndex(({ kind }) => kind === 'raft');
+  const frame = frames[index];
+  if (frame?.kind !== 'raft') return undefined;
+  const lifted = { ...frame.message, term: frame.message.term + 2 ** bit };
+  return encodePeerFrames(frames.with(index, { kind: 'raft', message: lifted }));
 }

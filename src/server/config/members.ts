@@ -1,3 +1,0 @@
-// The maximum number of voting members in a cluster.
-
-export const membersMax = 7;
