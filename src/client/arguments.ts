@@ -80,15 +80,21 @@ export const noOptions = Object.freeze({});
  * that is `undefined` counts as absent.
  */
 export function optionsOf<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
-  if (options === noOptions) return options;
+  return options === noOptions ? options : copyOptions(options, call, optionNames[call]);
+}
+
+/** The check of `optionsOf`, for any call and its `known` options. */
+export function copyOptions<Options extends object>(
+  options: Options,
+  call: string,
+  known: FieldNames,
+): Options {
   if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
     throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
   }
-  const known = optionNames[call];
-  return fieldsOf(options, known, `the options of ${call}`, (name) => {
-    const names = known.join(', ');
-    return invalid(`${name} is not an option of ${call}; its options are ${names}`);
-  });
+  return fieldsOf(options, known, `the options of ${call}`, (name) =>
+    invalid(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
+  );
 }
 
 /**

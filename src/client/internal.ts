@@ -4,8 +4,8 @@
 export { isAborted, listenTo, reasonOf, stopListening, submitAbortable } from './abort-signals.js';
 export { readNodeWallMs } from './access/access.js';
 export {
+  copyOptions,
   describeArgument,
-  fieldsOf,
   flagOf,
   invalid,
   isArray,

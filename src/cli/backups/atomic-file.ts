@@ -4,6 +4,7 @@
 import { lstat, open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KvorumError } from '../../client/index.js';
+import { syncDirectory } from '../../server/backup/backup-directory.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 export class AtomicFile {
@@ -73,15 +74,4 @@ export class AtomicFile {
 
 function temporaryPathOf(path: string): string {
   return `${path}.partial`;
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  // Windows cannot sync a directory.
-  if (process.platform === 'win32') return;
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
 }

@@ -1,5 +1,6 @@
 // `kvorum bench --failover`: measures how long writes stall when the leader is killed or stopped gracefully.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { benchKey } from './keys.js';
 import type { LocalCluster } from '../../local/local-cluster.js';
@@ -141,8 +142,4 @@ export async function waitUntilWhole(
     await sleep(100);
   }
   throw new KvorumError('UNAVAILABLE', `the cluster is not healthy after ${timeoutMs} ms: ${message}`);
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

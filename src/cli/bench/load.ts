@@ -2,6 +2,7 @@
 // the previous response. In an open loop, requests are scheduled at a fixed rate and latency is measured from
 // the scheduled time, which avoids coordinated omission.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createHistogram } from 'node:perf_hooks';
 import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError, type KvorumClient, type TransactionFunction } from '../../client/index.js';
@@ -264,8 +265,4 @@ function noProgressError(
   const who = clients === 1 ? 'one client' : `${clients} clients`;
   const message = `no request succeeded for ${timeoutMs / 1_000} s while ${who} sent ${operation}; the last error: ${cause.message}`;
   return new KvorumError(cause.code, message, { cause });
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

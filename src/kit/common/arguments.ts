@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { describeArgument, fieldsOf, invalid, isArray } from '../../client/internal.js';
+import { copyOptions, describeArgument, invalid } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
 const loneSurrogate = /\p{Surrogate}/u;
@@ -36,12 +36,7 @@ export function checkOptions<Options extends object>(
   call: string,
   known: readonly (keyof Options & string)[],
 ): Options {
-  if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
-    throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
-  }
-  return fieldsOf(options, known, `the options of ${call}`, (name) =>
-    invalid(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
-  );
+  return copyOptions(options, call, known);
 }
 
 export function checkInteger(value: unknown, what: string, min: number, max: number): number {

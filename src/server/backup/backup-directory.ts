@@ -212,7 +212,8 @@ function ignoreInvalid(error: unknown): undefined {
   throw error;
 }
 
-async function syncDirectory(path: string): Promise<void> {
+/** Makes a new or renamed entry of the directory durable. */
+export async function syncDirectory(path: string): Promise<void> {
   // Windows cannot sync a directory.
   if (process.platform === 'win32') return;
   const directory = await open(path, 'r');

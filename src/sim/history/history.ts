@@ -86,11 +86,6 @@ export class History {
     this.operations.push(operation);
     return operation;
   }
-
-  /** The number of operations that completed without an error. */
-  get succeededCount(): number {
-    return this.operations.filter(({ result }) => result !== undefined && result.kind !== 'failed').length;
-  }
 }
 
 /** Whether the operation created a revision. */

@@ -1,7 +1,8 @@
 // Validates the arguments of the test cluster's methods. Each check returns the normalized value, or throws
 // INVALID_ARGUMENT with the given value and what is allowed.
 
-import { KvorumError } from '../../base/errors.js';
+import type { KvorumError } from '../../base/errors.js';
+import { copyOptions, describeArgument, invalid } from '../../client/internal.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
@@ -11,33 +12,14 @@ import type { TestClientOptions, TestClusterOptions } from './types.js';
 export const clientsMax = 100;
 const seedMax = 0xffff_ffff;
 
-function invalid(message: string): KvorumError {
-  return new KvorumError('INVALID_ARGUMENT', message);
-}
-
-function formatValue(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value.slice(0, 80));
-  return value !== null && typeof value === 'object' ? 'an object' : String(value);
-}
-
 function integerOf(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  throw invalid(`${name} must be an integer ${min} .. ${max}, not ${formatValue(value)}`);
-}
-
-/** Rejects non-objects and unknown option names. */
-function fieldsOf(options: unknown, call: string, known: readonly string[]): void {
-  if (options === null || typeof options !== 'object') {
-    throw invalid(`${call} takes an object of options, not ${formatValue(options)}`);
-  }
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown === undefined) return;
-  throw invalid(`${unknown} is not an option of ${call}; its options are ${known.join(', ')}`);
+  throw invalid(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
 }
 
 export function optionsOf(options: TestClusterOptions): { readonly nodes: number; readonly seed: number } {
-  fieldsOf(options, 'testCluster', ['nodes', 'seed']);
+  copyOptions(options, 'testCluster', ['nodes', 'seed']);
   return {
     nodes: integerOf(options.nodes, 'nodes', 1, membersMax, 3),
     seed: integerOf(options.seed, 'seed', 0, seedMax, 1),
@@ -49,7 +31,7 @@ export function optionsOf(options: TestClusterOptions): { readonly nodes: number
  * far.
  */
 export function clientNameOf(options: TestClientOptions, taken: readonly string[], count: number): string {
-  fieldsOf(options, 'client', ['name', 'timeoutMs', 'limits', 'token']);
+  copyOptions(options, 'client', ['name', 'timeoutMs', 'limits', 'token']);
   if (options.token !== undefined && typeof options.token !== 'string') throw invalid('token must be text');
   if (count >= clientsMax) {
     throw invalid(`a test cluster has at most ${clientsMax} clients; use one for several calls`);
@@ -61,7 +43,7 @@ export function clientNameOf(options: TestClientOptions, taken: readonly string[
     return `c${number}`;
   }
   if (typeof name !== 'string' || !isNodeId(name)) {
-    throw invalid(`name must be ${nodeIdRule}, not ${formatValue(name)}`);
+    throw invalid(`name must be ${nodeIdRule}, not ${describeArgument(name)}`);
   }
   if (!taken.includes(name)) return name;
   throw invalid(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
@@ -71,7 +53,7 @@ export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
   const machine = machines.find(({ name }) => name === node);
   if (machine !== undefined) return machine;
   const names = machines.map(({ name }) => name).join(', ');
-  if (node !== undefined) throw invalid(`there is no node ${formatValue(node)}; the nodes are ${names}`);
+  if (node !== undefined) throw invalid(`there is no node ${describeArgument(node)}; the nodes are ${names}`);
   throw invalid(
     `undefined is not a node; the nodes are ${names}. If the cluster has no leader yet, wait for one: await c.waitFor(() => c.leader)`,
   );
@@ -79,7 +61,7 @@ export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
 
 function checkHost(host: unknown, hosts: readonly string[]): void {
   if (typeof host === 'string' && hosts.includes(host)) return;
-  throw invalid(`there is no host ${formatValue(host)}; the nodes and clients are ${hosts.join(', ')}`);
+  throw invalid(`there is no host ${describeArgument(host)}; the nodes and clients are ${hosts.join(', ')}`);
 }
 
 /** Requires at least two groups, with no host in more than one. */
@@ -98,26 +80,27 @@ export function checkGroups(groups: readonly (readonly string[])[], hosts: reado
 export function checkRoute(from: unknown, to: unknown, hosts: readonly string[]): void {
   checkHost(from, hosts);
   checkHost(to, hosts);
-  if (from === to) throw invalid(`cannot cut ${formatValue(from)} off from itself; name two different hosts`);
+  if (from === to)
+    throw invalid(`cannot cut ${describeArgument(from)} off from itself; name two different hosts`);
 }
 
 /** Requires an array of backup chunks. */
 export function backupOf(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
   throw invalid(
-    `restore takes an array of backup chunks, not ${formatValue(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
+    `restore takes an array of backup chunks, not ${describeArgument(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
   );
 }
 
 /** Virtual milliseconds. */
 export function durationOf(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
-  throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${formatValue(ms)}`);
+  throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${describeArgument(ms)}`);
 }
 
 export function checkCondition(condition: unknown): void {
   if (typeof condition === 'function') return;
-  throw invalid(`waitFor takes a function that returns the condition, not ${formatValue(condition)}`);
+  throw invalid(`waitFor takes a function that returns the condition, not ${describeArgument(condition)}`);
 }
 
 /** The error for an action that the node's current state does not allow. */

@@ -67,7 +67,6 @@ const userLimits: Field<UserLimits> = {
 };
 
 const userFields = { name: accessName, roles: roleNames, hasPassword: boolean, limits: userLimits };
-export type UserSummary = ValuesOf<typeof userFields>;
 export const userRow = row('user', userFields);
 
 const tokenFields = {
@@ -79,7 +78,6 @@ const tokenFields = {
   note: text(accessLimits.noteBytesMax),
   isLogin: boolean,
 };
-export type TokenSummary = ValuesOf<typeof tokenFields>;
 export const tokenRow = row('token', tokenFields);
 
 /** A principal that has called a node, and the time since it last did. */

@@ -7,6 +7,7 @@ import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/index.js';
 import { lazyImport } from '../../lazy-import.js';
+import { taskStates } from '../../../kit/task/layout.js';
 import type * as Kit from '../kit-admin.js';
 import { integer, key } from '../parameters.js';
 import { HttpError, invalid, problemOf } from '../problem.js';
@@ -21,18 +22,7 @@ const prefix = key.describe('The key prefix that was passed to log(), task() or 
 const limit = integer(1, 1_000)
   .optional()
   .describe('The maximum number of tasks in the response. Default 100.');
-const states = [
-  'ready',
-  'delayed',
-  'waiting',
-  'running',
-  'stuck',
-  'dead',
-  'succeeded',
-  'cancelled',
-  'discarded',
-] as const;
-const state = z.enum(states, `must be one of ${states.join(', ')}`);
+const state = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const error = named(
   'KitError',
