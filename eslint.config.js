@@ -37,6 +37,17 @@ export default tseslint.config(
     },
   },
   {
+    files: ['src/**/*.ts'],
+    ignores: ['src/console/**'],
+    rules: {
+      // A `default` must not hide a new member of a union.
+      '@typescript-eslint/switch-exhaustiveness-check': [
+        'error',
+        { considerDefaultExhaustiveForUnions: false },
+      ],
+    },
+  },
+  {
     files: ['src/console/**/*.{ts,tsx}'],
     languageOptions: { parserOptions: { project: ['./src/console/tsconfig.json'] } },
   },

@@ -49,7 +49,6 @@ export const longestFiles: readonly string[] = [
   'test/e2e/sim.test.ts',
   'test/sim/restored.slow.test.ts',
   'test/cli/mirror.slow.test.ts',
-  'test/exhaustiveness.slow.test.ts',
   'test/gateway/etcd/simulation.slow.test.ts',
   'test/gateway/http-simulation.test.ts',
   'test/sim/transact-random.slow.test.ts',

@@ -120,6 +120,7 @@ export const clusterFile = z.strictObject({
  * Describes a validation issue as a phrase to follow the field name. A schema's own message takes precedence.
  */
 function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
+  // eslint-disable-next-line @typescript-eslint/switch-exhaustiveness-check -- other issues keep zod's message
   switch (issue.code) {
     case 'invalid_type': {
       const expected = withArticle(issue.expected);

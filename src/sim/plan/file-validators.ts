@@ -1,6 +1,6 @@
 // Validators for plan files, which hold the input of a simulated run as JSON. Each validator checks one value
 // and reports its path on failure. An object validator needs a check for every field of its type, which the
-// compiler enforces.
+// compiler enforces. They stop at the first problem; zod collects all, which takes gigabytes for a large bad file.
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
