@@ -34,6 +34,7 @@ const pnpm = `@pnpm/exe.${machine}`;
 const bun = `@oven/bun-${machine.replace('arm64', 'aarch64')}`;
 const tools = [`${pnpm}@12`, 'yarn@1', '@yarnpkg/cli-dist@4', `${bun}@1`];
 const pnpmSettings = 'allowBuilds:\n  classic-level: false\n  msgpackr-extract: false\n';
+const yarnSettings = 'nodeLinker: node-modules\n';
 
 const managers: readonly Manager[] = [
   { name: 'npm', add: 'npm install', cli: 'npx kvorum', node: 'node' },
@@ -53,8 +54,10 @@ const managers: readonly Manager[] = [
     executable: '@yarnpkg/cli-dist/bin/yarn.js',
     add: 'yarn add',
     cli: 'yarn kvorum',
-    node: 'yarn node',
-    files: (git) => ({ '.yarnrc.yml': git ? `approvedGitRepositories: ['${git.url}']\n` : '' }),
+    node: 'node',
+    files: (git) => ({
+      '.yarnrc.yml': yarnSettings + (git ? `approvedGitRepositories: ['${git.url}']\n` : ''),
+    }),
   },
   { name: 'Bun', executable: `${bun}/bin/bun`, add: 'bun add', cli: 'bun run kvorum', node: 'bun' },
 ];
@@ -152,6 +155,7 @@ async function expectWorkingInstallation(project: Project, { cli, node }: Manage
 test('the manual gives these steps', () => {
   const page = readFileSync(join(repository, 'docs/getting-started/installation.md'), 'utf8');
   expect(page).toContain(pnpmSettings);
+  expect(page).toContain(yarnSettings);
   for (const { name, add, cli } of managers) {
     expect(page).toMatch(new RegExp(`^\\| ${name} \\| \`${add} FILE\`.* \\| \`${cli}\``, 'm'));
   }
