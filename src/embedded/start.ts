@@ -27,7 +27,7 @@ export function startServer(given: ServerOptions): Promise<RunningServer> {
   return startWithAdapters(given);
 }
 
-/** `startServer`, with an extension for a node that `kvorum dev` runs. */
+/** `startServer`, with an extension for a node that `kvorum dev` runs. @internal */
 export function startWithAdapters(given: ServerOptions, dev?: DevExtension): Promise<RunningServer> {
   return startNode(given, (parts) => {
     const gateway = new Gateway({ node: parts.node, env: parts.env });
