@@ -16,6 +16,7 @@ test('the examples of the guide to tasks print what their comments say', async (
     'sent in attempt 2',
     'delayed true',
     'dead ada is not an address',
+    '{"to":"ada"}',
     '50',
   ]);
 });

@@ -42,6 +42,7 @@ import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
 import { peerAuthenticationMutants } from './peer-authentication.js';
+import { taskDeploymentMutants } from './task-deployments.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
 import { watchMutants } from './watches.js';
@@ -85,6 +86,7 @@ export const mutants: readonly Mutant[] = [
   ...recoveryMutants,
   ...etcdApiMutants,
   ...taskMutants,
+  ...taskDeploymentMutants,
   ...httpMutants,
   ...etcdStateMutants,
   ...accessMutants,

@@ -32,7 +32,7 @@ const startTimeoutMs = 60_000;
 function taskOf(
   store: LogStore,
   name: string,
-  options: RetryOptions,
+  { code, ...options }: RetryOptions & Pick<OnOptions, 'code'>,
   isKnown: (type: string) => boolean,
 ): EventTask {
   const { kv, keys, formats } = store;
@@ -50,7 +50,7 @@ function taskOf(
       return !isKnown(record.header.type) || formats.isNewer(record);
     },
   };
-  return new OpenTask(kv, prefix, { input, output: schemaless }, retrySettingsOf(options));
+  return new OpenTask(kv, prefix, { input, output: schemaless }, retrySettingsOf(options), code);
 }
 
 export function eventTasks(store: LogStore, name: string): EventTasks {
@@ -106,7 +106,7 @@ export class OpenSubscription implements Subscription {
   #isClosing = false;
 
   constructor(store: LogStore, name: string, given: unknown, options: OnOptions) {
-    const known = ['from', 'parallel', 'ttlMs', ...retryOptionNames] as const;
+    const known = ['from', 'parallel', 'ttlMs', 'code', ...retryOptionNames] as const;
     const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
     const handlers = store.formats.handlersOf<TaskContext>(given);
     const tasks = taskOf(store, name, retry, (type) => handlers.has(type));

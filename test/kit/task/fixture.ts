@@ -63,6 +63,11 @@ export function overriding(kv: Kvorum, members: Partial<Kvorum>): Kvorum {
   });
 }
 
+/** A client whose wall clock is `ms` ahead. */
+export function skewed(ms: number): (kv: Kvorum) => Kvorum {
+  return (kv) => overriding(kv, { clock: { ...kv.clock, wallMs: () => kv.clock.wallMs() + ms } });
+}
+
 /** Passes the first `txn` whose JSON matches to `intercept`, which decides when and how to send it. */
 export function intercepting(
   pattern: RegExp,

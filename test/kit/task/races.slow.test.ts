@@ -113,6 +113,20 @@ describe('a claim', () => {
   });
 });
 
+test('a task that has left its lane is not parked with its busy key', async () => {
+  await using f = await setUp();
+  const gate = new Gate();
+  const seen: string[] = [];
+  for (const id of 'abcdefghijkl') await f.jobs.start(id, { id, key: 'k' });
+  f.open('worker', intercepting(claims, gate.hold)).work((input) => seen.push(input));
+  await reached(f, gate);
+  await f.jobs.handle('c').cancel();
+  gate.open();
+  await f.jobs.handle('l').result();
+  expect([seen.join(''), await unfinished(f), f.errors]).toEqual(['abdefghijkl', [], []]);
+  expect(await f.jobs.handle('c').status()).toMatchObject({ state: 'cancelled' });
+});
+
 test('a saga does not continue from steps that a restore has rolled back', async () => {
   await using f = await setUp();
   const [first, second] = [new Gate(), new Gate()];

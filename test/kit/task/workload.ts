@@ -1,5 +1,6 @@
 // A seeded workload of tasks or sagas on a cluster in virtual time. Producers start tasks, an operator cancels,
-// retries and discards them, and workers are killed, while `injectFaults` disturbs the cluster. What the checks
+// retries and discards them, and workers, some with wrong clocks, are killed, while
+// `injectFaults` disturbs the cluster. What the checks
 // rely on is written to the store in the same transactions, so it stays true across a restore.
 
 import { z } from 'zod';
@@ -11,6 +12,7 @@ import { parseRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { OpenTask } from '../../../src/kit/task/task.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { injectFaults } from '../faults.js';
+import { skewed } from './fixture.js';
 
 const Job = z.object({
   id: z.string(),
@@ -56,7 +58,7 @@ export class Workload implements AsyncDisposable {
     const { c } = this;
     const work = (name: string): AsyncDisposable => {
       const kv = c.client({ name, timeoutMs: 1_000 });
-      return this.#open(kv)
+      return this.#open(skewed(this.random.pick([0, 0, -1, 1]) * 3_600_000)(kv))
         .work(handlerOn(kv), { parallel: this.random.integer(2, 6), ttlMs: 1_500 })
         .on('error', (error) => this.#note(error.cause ?? error));
     };

@@ -1,0 +1,138 @@
+// Workers and handles of 0.2.0, built from git, on the same queues as the current ones.
+
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
+import type { Kvorum } from '../../../src/client/index.js';
+import * as kit from '../../../src/kit/index.js';
+import { cleanUpAll, onCleanup, startCluster } from '../../e2e/processes.js';
+import { buildOf, connectOf, releases } from '../../upgrade/builds.js';
+import { until, waitTimeoutMs } from '../../waiting.js';
+import { boom, never } from './fixture.js';
+
+type Handler = kit.TaskHandler<string, unknown>;
+type Options = Partial<kit.TaskOptions>;
+
+let kv: Kvorum;
+let oldKv: Kvorum;
+let oldKit: typeof kit;
+
+beforeAll(async () => {
+  const build = await buildOf(releases['0.2.0']);
+  const { cluster, client } = await startCluster({}, 1);
+  kv = client;
+  oldKit = (await import(pathToFileURL(join(build, 'dist/kit/index.js')).href)) as typeof kit;
+  oldKv = await (await connectOf(build))({ endpoints: [...cluster.endpoints], timeoutMs: waitTimeoutMs });
+  onCleanup(() => oldKv.close());
+});
+afterAll(cleanUpAll);
+
+const settings = { input: z.string(), backoffMs: 1, timeoutMs: waitTimeoutMs };
+const current = (prefix: string, options?: Options): kit.Task<string> =>
+  kit.task(kv, prefix, { ...settings, ...options }) as unknown as kit.Task<string>;
+const old = (prefix: string, options?: Options): kit.Task<string> =>
+  oldKit.task(oldKv, prefix, { ...settings, ...options }) as unknown as kit.Task<string>;
+const work = (queue: kit.Task<string>, handler: Handler): kit.Running<kit.WorkerStatus> =>
+  queue.work(handler, { parallel: 4, ttlMs: waitTimeoutMs }).on('error', () => undefined);
+const reach = (handle: kit.Handle, state: kit.TaskState): Promise<unknown> =>
+  until(async () => (await handle.status())?.state === state, `task ${handle.id} to be ${state}`);
+
+test('sagas that pass between both releases run each step under one id and commit it once', async () => {
+  const [ids, workers] = [new Set<string>(), new Set<string>()];
+  const handler =
+    (release: string): Handler =>
+    async (input, { step }) => {
+      for (const name of 'abc') {
+        const run = ({ id, tx, attempt }: kit.HandlerContext): void => {
+          ids.add(id);
+          workers.add(release);
+          tx.increment(`counts/${input}${name}`);
+          if (attempt === 1) boom();
+        };
+        await step(name, { run, undo: name === 'b' ? () => boom() : undefined });
+      }
+    };
+  const handles = [];
+  for (let n = 0; n < 20; n++) handles.push(await (n % 2 === 0 ? old : current)('mixed/').start(`${n}`));
+  // Each release begins steps that the other must finish, and at the end both run.
+  for (const [release, open, count] of [
+    ['new', current, 10],
+    ['old', old, 30],
+  ] as const) {
+    await using _ = work(open('mixed/'), handler(release));
+    await until(() => ids.size >= count && (workers.has(release) || ids.size === 60), 'steps to begin');
+  }
+  await using _old = work(old('mixed/'), handler('old'));
+  await using _new = work(current('mixed/'), handler('new'));
+  await Promise.all(handles.map((handle) => handle.result()));
+  const counts = (await kv.range({ prefix: 'counts/' }).all()).map((entry) => entry.text());
+  expect([ids.size, counts]).toEqual([60, Array(60).fill('1')]);
+});
+
+test('after a rollback, a retry by 0.2.0 repeats no kept step, and its discard leaves nothing for long', async () => {
+  const calls: string[] = [];
+  let isDown = true;
+  const handler: Handler = async (_, { step }) => {
+    await step('charge', { run: ({ id }) => void calls.push(id) });
+    await step('receipt', { run: () => isDown && boom() });
+  };
+  const [queue, oldQueue] = [current('dead/', { attempts: 1 }), old('dead/', { attempts: 1 })];
+  const first = work(queue, handler);
+  for (const id of 'ab') await reach(await queue.start(id, { id }), 'dead');
+  await first.close();
+  isDown = false;
+  await using _old = work(oldQueue, handler);
+  expect([await oldQueue.handle('a').retry(), await oldQueue.handle('b').discard()]).toEqual([true, true]);
+  await reach(oldQueue.handle('a'), 'delayed');
+  await using _new = work(queue, handler);
+  await oldQueue.handle('a').result();
+  expect(calls).toEqual(['dead/a#0.0.charge', 'dead/b#0.0.charge']);
+  await until(async () => (await kv.count({ prefix: 'dead/h/' })) === 0, 'the histories to be swept');
+});
+
+test.each(['code', 'generated id'])(
+  'a task that has used a %s waits for a current worker',
+  async (feature) => {
+    const prefix = `${feature}/`;
+    const queue = current(prefix, { code: feature === 'code' ? 2 : 1 });
+    const seen = new Set<unknown>();
+    const use: Handler = async (_, { tx, code }) =>
+      seen.add(feature === 'code' ? code : (await current('children/').in(tx).start('x')).id).size;
+    const first = work(queue, async (input, context) => (await use(input, context), never()));
+    const handle = await queue.start('x', { id: 'a' });
+    await until(() => seen.size > 0, 'the first run');
+    await first.close({ graceMs: 0 });
+    await using _old = work(old(prefix), () => seen.add('old'));
+    await reach(handle, 'delayed');
+    await using _new = work(queue, use);
+    expect(await handle.result()).toBe(1);
+  },
+);
+
+test('a task that first ran under 0.2.0 keeps code 1 and its generated ids', async () => {
+  const ids: string[] = [];
+  const first = work(old('kept/'), async (_, { tx }) => {
+    ids.push((await old('children/').in(tx).start('x')).id);
+    return never();
+  });
+  const handle = await current('kept/').start('x', { id: 'a' });
+  await until(() => ids.length > 0, 'the first run');
+  await first.close();
+  await using _new = work(current('kept/', { code: 2 }), async (_, { tx, code }) => [
+    (await current('children/').in(tx).start('x')).id,
+    code,
+  ]);
+  expect(await handle.result()).toEqual([ids[0], 1]);
+});
+
+test('newer input reaches the current worker beside two of 0.2.0, and gets its code', async () => {
+  const queue = current('newer/', { version: 2, upgrade: (value) => value, code: 2 });
+  await using _first = work(old('newer/'), () => 'old');
+  await using _second = work(old('newer/'), () => 'old');
+  await using _new = work(queue, (_, { code }) => code);
+  await until(async () => (await kv.count({ prefix: 'newer/w/' })) === 3, 'the workers');
+  const results = [];
+  for (let n = 0; n < 12; n++) results.push(await (await queue.start('x')).result());
+  expect(results).toEqual(Array(12).fill(2));
+});
