@@ -248,7 +248,7 @@ export class TaskAdmin {
     if (state === 'waiting') success.push({ increment: `${layout.keys}${ticket.key}`, by: -1 });
     if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalOf(ticket.id) } });
     if (currentHistory(layout, ticket.id, record.header, unwrap(record).envelope) !== undefined) {
-      success.push({ delete: { prefix: layout.historiesOf(ticket.id) } });
+      success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
     }
     return { compare: release.compare, success, isLast: true };
   }

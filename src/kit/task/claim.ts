@@ -316,7 +316,7 @@ export class Claim {
       { delete: layout.running + ticket.id },
       ...(outcome === 'cancelled' ? [{ delete: layout.cancels + ticket.id }] : []),
       ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, time.wallMs()),
-      ...(hasHistory ? [{ delete: { prefix: layout.historiesOf(ticket.id) } }] : []),
+      ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
       ...this.#journalDeletes(),
     ];
     const plan = (): ReturnType<typeof planRelease> => this.#retrying(() => planRelease(kv, layout, ticket));

@@ -1,4 +1,4 @@
-// Tells whether a task has run, and whether it only waits for other code. Both must also hold for the tickets and
+// Determines whether a task has run, and whether it only waits for other code. Both must also hold for the tickets and
 // records that workers of 0.2.0 write. This file has no Node imports.
 
 import type { TaskRecord, Ticket } from './records.js';

@@ -59,7 +59,7 @@ export async function sweepHistories(kv: Kvorum, layout: Layout, signal: AbortSi
       if (record !== undefined && (parseRecord(record).header.outcome ?? 'dead') === 'dead') continue;
       await kv.txn({
         compare: [{ key, modRevision: record?.modRevision ?? 0 }],
-        success: [{ delete: { prefix: layout.historiesOf(id) } }],
+        success: [{ delete: { prefix: layout.historiesPrefix(id) } }],
       });
     }
   }

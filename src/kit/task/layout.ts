@@ -116,13 +116,13 @@ export class Layout {
   }
 
   /** The prefix of every history under an id. */
-  historiesOf(id: string): string {
+  historiesPrefix(id: string): string {
     return `${this.histories}${id}\0`;
   }
 
   /** The prefix of one round's history. The creation time separates tasks that have had the same id. */
   history(id: string, createdMs: number, round: number): string {
-    return `${this.historiesOf(id)}${createdMs}.${round}/`;
+    return `${this.historiesPrefix(id)}${createdMs}.${round}/`;
   }
 
   historyEntry(history: string, index: number): string {

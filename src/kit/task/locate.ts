@@ -99,7 +99,7 @@ export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | 
     decision,
     error: error && summarizeError(error),
     failedStep: error?.step,
-    code: place && codeOf(stored, place.ticket),
+    code: place && taskCode(stored, place.ticket),
   };
   return {
     id,
@@ -110,6 +110,6 @@ export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | 
   };
 }
 
-function codeOf(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
+function taskCode(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
   return unwrap(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }
