@@ -33,6 +33,7 @@ const pageLimit = 1_000;
 const transactionKeys = Array.from({ length: 100 }, (_, at) => `txn/${at}`);
 /** The reads that a stalled connection sends. Their responses are more than the kernel buffers. */
 const stalledReads = 16;
+const unreadIntervalMs = 400;
 
 export type Requests = Readonly<Record<string, () => Promise<unknown>>>;
 
@@ -64,7 +65,7 @@ export abstract class Protocol {
 
   /** Each function makes one kind of request, and reads its response. */
   abstract requests(): Requests;
-  /** Opens a connection that asks for a large value or a page many times, and reads nothing. */
+  /** Opens a connection that asks for a large value or a range many times, and reads nothing. */
   abstract stall(kind: 'get' | 'range'): Promise<void> | void;
   abstract watch(watching: Watching): Promise<Reader>;
 
@@ -96,9 +97,12 @@ export abstract class Protocol {
     return once((await this.open(method, path, body)).resume(), 'end');
   }
 
-  protected pipeline(line: string, body = ''): void {
+  /** The node does not serve pipelined requests, so each is sent after the previous one has had time. */
+  protected repeatUnread(line: string, body = ''): void {
     const request = `${line} HTTP/1.1\r\nhost: ${this.node.address}\r\n${body && `content-length: ${body.length}\r\n`}\r\n${body}`;
-    this.dial().pause().write(request.repeat(stalledReads));
+    const socket = this.dial().pause();
+    const timer = setInterval(() => socket.write(request), unreadIntervalMs);
+    socket.on('close', () => clearInterval(timer)).write(request);
   }
 }
 
@@ -219,7 +223,7 @@ export class Http extends Protocol {
   }
 
   stall(kind: 'get' | 'range'): void {
-    this.pipeline(`GET ${kind === 'get' ? '/v1/kv/large' : rangePath}`);
+    this.repeatUnread(`GET ${kind === 'get' ? '/v1/kv/large' : rangePath}`);
   }
 
   async watch({ key, afters, isStalled }: Watching): Promise<Reader> {
@@ -250,6 +254,7 @@ type Request<Name extends MethodName> = MessageInit<(typeof methods)[Name]['requ
 type EtcdCall = <Name extends MethodName>(name: Name, request: Request<Name>) => Promise<unknown>;
 
 const etcdReads = { get: { key: 'large' }, range: { ...smallKeys, limit: pageLimit } };
+const unreadRanges = { ...etcdReads, range: smallKeys };
 
 function etcdRequests(call: EtcdCall): Requests {
   const success = transactionKeys.map((key) => ({ request_put: { key, value: smallValue } }));
@@ -280,7 +285,7 @@ export class EtcdJson extends Protocol {
   }
 
   stall(kind: 'get' | 'range'): void {
-    this.pipeline('POST /v3/kv/range', JSON.stringify(toJson('RangeRequest', etcdReads[kind])));
+    this.repeatUnread('POST /v3/kv/range', JSON.stringify(toJson('RangeRequest', unreadRanges[kind])));
   }
 
   async watch(watching: Watching): Promise<Reader> {
@@ -314,7 +319,7 @@ export class Grpc extends Protocol {
   stall(kind: 'get' | 'range'): void {
     const session = this.connect(true);
     for (let at = 0; at < stalledReads; at++)
-      this.call(session, 'KV.Range').end(encodeFrame('RangeRequest', etcdReads[kind]));
+      this.call(session, 'KV.Range').end(encodeFrame('RangeRequest', unreadRanges[kind]));
   }
 
   async watch(watching: Watching): Promise<Reader> {

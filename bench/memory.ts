@@ -5,14 +5,13 @@
 //
 // requests: 8 callers repeat each kind of request for `--seconds`, on one node for each protocol. The peaks of the
 // two halves of that time show whether memory levels off.
-// stalled: 150 connections ask for 8 to 16 MiB each, or watch old history, and read nothing.
+// stalled: 150 connections ask for large values or ranges again and again, or watch old history, and read nothing.
 // fan-out: `--writes` values go to `--watchers` watchers of one key. It reports the memory that this adds, the longest
 // event-loop delay, and the most CPU time of the main thread in one delay, which a busy machine does not distort.
 // catch-up: the watchers start at different revisions of a history of 100 MiB, and each reads 4 MiB of it.
 // `--only` selects the protocols or kinds of watchers whose name contains the text.
 
 import { parseArgs } from 'node:util';
-import { alignColumns } from '../src/cli/terminal/output.js';
 import { cleanUpAll, onCleanup } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
 import {
@@ -83,8 +82,11 @@ type Row = readonly (string | number)[];
 /** Returns the revision before each version of the key `large`. */
 async function writeHistory({ client }: MeasuredNode): Promise<number[]> {
   const afters: number[] = [];
-  while (afters.length < historyLength) afters.push((await client.put('large', largeValue)).revision - 1);
-  return afters;
+  while (afters.length < historyLength) {
+    const written = await Promise.all(Array.from({ length: 10 }, () => client.put('large', largeValue)));
+    afters.push(...written.map(({ revision }) => revision - 1));
+  }
+  return afters.sort((a, b) => a - b);
 }
 
 async function writeSmallKeys({ client }: MeasuredNode): Promise<void> {
@@ -210,7 +212,7 @@ async function catchUp(run: Run): Promise<Row[]> {
   return [[peakMiB, delayMs, busyMs, performance.now() - startedMs, dropped]];
 }
 
-const peakColumns = ['count', 'peak MiB, first half', 'second half'];
+const peakColumns = ['count', 'first peak MiB', 'second peak MiB'];
 const deliveryColumns = ['delay ms', 'busy ms', 'total ms', 'dropped'];
 const parts = [
   { name: 'requests', kinds: protocols, measure: repeatRequests, columns: ['', ...peakColumns] },
@@ -219,20 +221,25 @@ const parts = [
   { name: 'catch-up', kinds: watcherKinds, measure: catchUp, columns: ['peak MiB', ...deliveryColumns] },
 ];
 
+function printRow([first, ...cells]: Row): void {
+  const texts = cells.map((cell) => (typeof cell === 'number' ? cell.toFixed(0) : cell).padStart(17));
+  console.log(String(first).padEnd(24) + texts.join(''));
+}
+
 for (const { name, kinds, measure, columns } of parts) {
   if (positionals.length > 0 && !positionals.includes(name)) continue;
-  const rows = [[name, ...columns]];
-  try {
-    for (const kind of kinds.filter((one) => one.name.includes(values.only))) {
+  printRow([name, ...columns]);
+  for (const kind of kinds.filter((one) => one.name.includes(values.only))) {
+    try {
       const node = await startMeasuredNode(values.node, values.tls);
       const clients = new kind.Clients(node);
       onCleanup(() => clients.closeAll());
-      for (const row of await measure({ node, clients, kind }))
-        rows.push([kind.name, ...row.map((cell) => (typeof cell === 'number' ? cell.toFixed(0) : cell))]);
-      await cleanUpAll();
+      for (const row of await measure({ node, clients, kind })) printRow([kind.name, ...row]);
+    } catch (error) {
+      console.error(`${kind.name} failed: ${String(error)}`);
+      process.exitCode = 1;
     }
-  } finally {
     await cleanUpAll();
-    console.log(`${alignColumns(rows, [2, 3, 4, 5]).join('\n')}\n`);
   }
+  console.log();
 }
