@@ -21,7 +21,8 @@ interface CoveragePointSpec {
   readonly words: string;
   /**
    * The minimum share of seeds that must reach this point. A minimum below 1% needs a comment with the
-   * reason. A point without a minimum is only counted.
+   * reason. Keep it well below the real share, or the check fails by chance. A point without a minimum is only
+   * counted.
    */
   readonly floor?: number;
 }
@@ -86,11 +87,9 @@ const coverageGroups = {
     'stopped without its identity': { floor: common, words: 'a node with a wiped disk refused to take part' },
     // Needs a disk rollback with the same leader before and after.
     'stopped by another log': { floor: rare, words: 'a node had lost entries that it had acknowledged' },
-    // Each scenario is used for only one or two percent of the larger clusters.
-    'stopped by another history': {
-      floor: rare,
-      words: 'a node held committed entries that the others had lost',
-    },
+    // About two seeds in a thousand reach this, too few for a minimum. Tests with fixed plans require it.
+    'stopped by another history': { words: 'a node held committed entries that the others had lost' },
+    // Its scenario is used for only one or two percent of the larger clusters.
     'stopped by another state': { floor: rare, words: "a node's state did not match its log" },
     // Few seeds corrupt a value, and it must be read before it is overwritten.
     'stopped by what it read': { floor: rare, words: 'a corrupt record was detected instead of returned' },
@@ -235,8 +234,9 @@ const coverageGroups = {
       floor: frequent,
       words: 'a majority had to converge while another node stayed faulty',
     },
+    // Between one and two percent of the seeds leave a one-way fault in place.
     'node heard and deaf for ever': {
-      floor: common,
+      floor: rare,
       words: 'a node could send to its peers but not receive',
     },
   },
