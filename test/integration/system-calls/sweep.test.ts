@@ -1,0 +1,192 @@
+// Fails the n-th system call of real nodes during each kind of operation, and compares the outcome with a model.
+// Every response must be right or an error. A node may stop cleanly, except for a lack of descriptors once it
+// runs. After a restart, every acknowledged write must be there. The short form runs a few points. The full form
+// counts the calls of each operation, and then fails one per run.
+
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { KvorumError, type Kvorum } from '../../../src/client/index.js';
+import { cleanUpAll, temporaryDirectory } from '../../e2e/processes.js';
+import { isFullRun } from '../../iterations.js';
+import { freePorts } from '../../ports.js';
+import { until } from '../../waiting.js';
+import { describeWithProgram } from '../programs.js';
+import { buildLibrary, faults, Injector, type FaultName, type Point } from './injector.js';
+import type { Model } from './model.js';
+import { createFixture, Nodes, writesFrom, type Fixture } from './nodes.js';
+
+interface Operation {
+  /** Set for operations of three nodes: those whose calls fail. */
+  readonly faulty?: readonly string[];
+  /** Counts only the calls on paths that contain this. */
+  readonly pathPart?: string;
+  /** The calls of the last node's start count too. */
+  readonly includesStart?: boolean;
+  run(model: Model, kv: Kvorum, nodes: Nodes): Promise<void>;
+}
+
+/** A linearizable read from the lagging member, which it can serve only after it has installed a snapshot. */
+async function catchUp(model: Model, _: Kvorum, nodes: Nodes): Promise<void> {
+  await nodes.untilReady();
+  await model.checkRange(await nodes.connect(['n3']));
+}
+
+const operations = {
+  get: { run: (model, kv) => model.checkGets(kv) },
+  range: { run: (model, kv) => model.checkRange(kv, { limit: 900 }) },
+  'reverse range': { run: (model, kv) => model.checkRange(kv, { reverse: true, limit: 900 }) },
+  count: { run: (model, kv) => model.checkCount(kv) },
+  watch: { run: (model, kv) => model.checkWatch(kv) },
+  backup: { run: (model, kv) => model.checkBackup(kv) },
+  write: {
+    async run(model, kv) {
+      await model.write(kv, writesFrom(2, 1, 1, 'put'));
+      await model.write(kv, [...writesFrom(3, 5, 100), ...writesFrom(504, 5, 100, 'txn')]);
+    },
+  },
+  // More than LevelDB's write buffer for history, so that it writes a table and the node starts log segments.
+  'bulk write': {
+    async run(model, kv) {
+      for (let at = 0; at < 6; at++) await model.write(kv, writesFrom(at, 1, 1, `${at}`.repeat(900_000)));
+      // A backup waits until the store has all writes. The next batch then meets a failed compaction.
+      (await kv.backup()).close();
+      await model.write(kv, writesFrom(7, 1, 1, 'after'));
+      await model.checkGets(kv);
+    },
+  },
+  'garbage collection': {
+    async run(model, kv, nodes) {
+      const before = historyLogBytes(nodes);
+      model.compacted = model.revision - 1;
+      await kv.compact(model.compacted);
+      await until(() => nodes.hasExited('n1') || historyLogBytes(nodes) > before, 'the removal of history');
+    },
+  },
+  restart: { includesStart: true, run: (model, kv) => model.checkGets(kv) },
+  'log recovery': { includesStart: true, pathPart: '.log', run: (model, kv) => model.checkGets(kv) },
+  'snapshot sending': { faulty: ['n1', 'n2'], pathPart: '.ldb', run: catchUp },
+  'snapshot receiving': { faulty: ['n3'], pathPart: '-2', run: catchUp },
+} satisfies Record<string, Operation>;
+
+type OperationName = keyof typeof operations;
+
+/** The most calls that the full form fails per operation and fault. If there are more, they are evenly spaced. */
+const pointsMax = Number(process.env['KVORUM_TEST_SWEEP_POINTS'] ?? 6);
+
+const shortForm: readonly [OperationName, Point][] = [
+  ['count', { fault: 'open', nth: 1, pathPart: '.ldb' }],
+  ['watch', { fault: 'mmap', nth: 1 }],
+  ['write', { fault: 'fsync', nth: 2 }],
+  ['bulk write', { fault: 'shortage', nth: 1, pathPart: '.ldb' }],
+];
+
+function historyLogBytes({ directory }: Nodes): number {
+  const history = join(directory, 'n1/db/history');
+  const logs = readdirSync(history).filter((name) => name.endsWith('.log'));
+  return logs.reduce((bytes, name) => bytes + statSync(join(history, name)).size, 0);
+}
+
+interface Rig {
+  readonly fixture: Fixture;
+  readonly nodes: Nodes;
+  readonly library: string;
+}
+
+/** Runs one point, from the fixture's data. */
+async function runPoint(
+  { fixture, nodes, library }: Rig,
+  operation: Operation,
+  point: Point,
+): Promise<Injector> {
+  const { faulty = ['n1'], includesStart = false, pathPart = '' } = operation;
+  const model = fixture.model.copy();
+  nodes.reset(fixture.nodes);
+  const injector = new Injector(library, nodes.directory);
+  const start = (id: string): void => nodes.start(id, faulty.includes(id) ? injector.environment : {});
+  const first = includesStart ? [] : nodes.ids.slice(0, 2);
+  try {
+    first.forEach(start);
+    await nodes.untilReady(first);
+    injector.arm({ pathPart, ...point });
+    nodes.ids.slice(first.length).forEach(start);
+    await nodes.untilReady(nodes.ids.slice(0, 2));
+    const wasRunning = !includesStart || !nodes.hasExited('n1');
+    const running = operation.run(model, await nodes.connect(), nodes).catch((error: unknown) => {
+      if (!KvorumError.is(error) || injector.failedPath === undefined) throw error;
+    });
+    await Promise.race([running, ...[...nodes.processes.values()].map(({ result }) => result)]);
+    await nodes.stop('SIGTERM');
+    await running;
+    const mayStop =
+      injector.failedPath !== undefined && !(wasRunning && ['open', 'shortage'].includes(point.fault));
+    await expectCleanExits(nodes, mayStop);
+    if (injector.failedPath === undefined) return injector;
+    for (const id of nodes.ids) nodes.start(id);
+    await nodes.untilReady();
+    for (const id of nodes.ids) expect(nodes.hasExited(id), `${id} exited after the restart`).toBe(false);
+    for (const id of faulty) await model.checkAll(await nodes.connect([id]));
+    return injector;
+  } catch (cause) {
+    const output = [...nodes.processes.values()].map((node) => node.stderr()).join('\n');
+    throw new Error(`${JSON.stringify(point)} on ${injector.failedPath}:\n${output}`, { cause });
+  } finally {
+    await nodes.stop('SIGKILL');
+  }
+}
+
+async function expectCleanExits(nodes: Nodes, mayStop: boolean): Promise<void> {
+  for (const { result } of nodes.processes.values()) {
+    const { code, signal, stderr } = await result;
+    expect(mayStop ? [exitCodes.ok, exitCodes.failure] : [exitCodes.ok]).toContain(code ?? signal);
+    expect(stderr).not.toMatch(/unexpected error|INTERNAL|CORRUPT|\bbug\b/);
+  }
+}
+
+afterAll(cleanUpAll);
+
+describe.runIf(process.platform === 'linux')('a failed system call', () => {
+  describeWithProgram('cc', 'never causes a wrong response or a lost write', (compiler) => {
+    let library: string;
+    let single: Fixture;
+    beforeAll(async () => {
+      library = buildLibrary(compiler, temporaryDirectory());
+      single = await createFixture(1);
+    });
+
+    async function createRig({ faulty }: Operation): Promise<Rig> {
+      const fixture = faulty === undefined ? single : await createFixture(3);
+      // The members of a cluster keep their addresses.
+      const nodes = new Nodes(faulty === undefined ? await freePorts(1) : fixture.nodes.ports);
+      return { fixture, nodes, library };
+    }
+
+    test.each(shortForm)('%s with %j', async (name, point) => {
+      const { failedPath } = await runPoint(await createRig(operations[name]), operations[name], point);
+      expect(failedPath).toBeDefined();
+    });
+
+    describe.runIf(isFullRun).concurrent.each(Object.entries(operations))('%s', (name, operation) => {
+      let counted: Promise<[Rig, Record<FaultName, number>]> | undefined;
+      async function count(): Promise<[Rig, Record<FaultName, number>]> {
+        const rig = await createRig(operation);
+        return [rig, (await runPoint(rig, operation, { fault: 'none', nth: 0 })).callCounts];
+      }
+
+      test.for(Object.keys(faults) as FaultName[])('fault %s', { concurrent: false }, async (fault) => {
+        const [rig, callCounts] = await (counted ??= count());
+        const calls = callCounts[fault];
+        const points = Math.min(calls, pointsMax);
+        let injected = 0;
+        for (let at = 0; at < points; at++) {
+          const nth = Math.ceil(((at + 0.5) * calls) / points);
+          // The number of calls varies a little between runs, so the last ones may not happen.
+          if ((await runPoint(rig, operation, { fault, nth })).failedPath !== undefined) injected++;
+        }
+        if (calls > 0)
+          console.log(`${name}, ${fault}: ${calls} calls, ${points} points, ${injected} injected`);
+      });
+    });
+  });
+});
