@@ -12,7 +12,7 @@ export const scanMutants: readonly Mutant[] = [
     name: 'a page is used without a check of its iterator',
     test: onLevel('fails a page however it is cut, and the next attempt is complete'),
     edits: [
-      { file: pages, find: 'if (await endAndCheck(iterator, aborter)) lastChunkBytes = 0;', replace: '' },
+      { file: pages, find: 'if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;', replace: '' },
     ],
   },
   {

@@ -36,6 +36,19 @@ interface LevelIterator {
   close(): Promise<void>;
 }
 
+/** What classic-level uses of an `AbortSignal`. A real one would be a large part of the cost of a short page. */
+class IteratorSignal {
+  abort = (): void => undefined;
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.abort = listener;
+  }
+
+  removeEventListener(): void {
+    // The signal is dropped with its iterator.
+  }
+}
+
 /**
  * Reads the first records of a range, or rejects if LevelDB could not read all of them. With `bytesMax`, it
  * returns at most twice that many bytes, plus one record.
@@ -70,8 +83,8 @@ async function iterate(
   keyEncoding: 'utf8' | 'buffer',
 ): Promise<StoreRecord[]> {
   const { limit, bytesMax = Infinity } = range;
-  const aborter = new AbortController();
-  const iterator = openIterator(database, range, keyEncoding, aborter.signal);
+  const signal = new IteratorSignal();
+  const iterator = openIterator(database, range, keyEncoding, signal);
   const records: StoreRecord[] = [];
   let slots = 0;
   let lastChunkBytes = 0;
@@ -88,7 +101,7 @@ async function iterate(
         lastChunkBytes += key.length + value.length;
       }
     }
-    if (await endAndCheck(iterator, aborter)) lastChunkBytes = 0;
+    if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;
     return records;
   } finally {
     await iterator.close();
@@ -100,7 +113,7 @@ function openIterator(
   database: Database,
   { start, end, reverse, bytesMax = chunkBytes, keysOnly = false }: StoreRange,
   keyEncoding: 'utf8' | 'buffer',
-  signal: AbortSignal,
+  signal: IteratorSignal,
 ): LevelIterator {
   const encode = (key: string): string | Buffer =>
     keyEncoding === 'utf8' ? key : Buffer.from(key, 'latin1');
@@ -113,7 +126,7 @@ function openIterator(
     // The binding creates a value even if none is wanted, and an empty string is cheaper than an empty Buffer.
     valueEncoding: keysOnly ? 'utf8' : 'buffer',
     highWaterMarkBytes: bytesMax,
-    signal,
+    signal: signal as unknown as AbortSignal,
   });
   return iterator as unknown as LevelIterator;
 }
@@ -127,9 +140,8 @@ function openIterator(
  * A seek to the end would do as well, but it reads on the main thread, and aborts the process if it finds no
  * readable key.
  */
-async function endAndCheck(iterator: LevelIterator, aborter: AbortController): Promise<boolean> {
-  // Without a reason, `abort` builds an exception with a stack trace.
-  aborter.abort('the page is full');
+async function endAndCheck(iterator: LevelIterator, signal: IteratorSignal): Promise<boolean> {
+  signal.abort();
   try {
     const entries = await iterator._nextv(1);
     assert(entries.length === 0, 'an aborted LevelDB iterator returned records; install classic-level 3.0.0');
