@@ -4,6 +4,7 @@
 //   node from-kafka.js [TOPIC]
 
 import { z } from 'zod';
+import './codecs.js';
 import { fail, kafka, kv, Scan, scans } from './common.js';
 
 const topic = process.argv[2] ?? 'scans';

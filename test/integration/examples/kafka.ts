@@ -84,6 +84,25 @@ export function kafkaSuite(rig: Rig, kcat: string): void {
     expect(byStream(firstCopies)).toEqual(byStream(expected));
   });
 
+  test('the bridge reads batches of every standard codec', async () => {
+    const topic = `compressed-${randomUUID()}`;
+    const codecs = ['gzip', 'snappy', 'lz4', 'zstd'];
+    // A batch exceeds the 64 KiB of an lz4 block.
+    const parcels = (codec: string) => numbers(1, 150).map((n) => `${codec}-${n}`);
+    for (const codec of codecs) {
+      const args = ['-P', '-b', brokers, '-t', topic, '-p', '0', '-X', `compression.codec=${codec}`];
+      const { child, result } = startProgram(kcat, [...args, '-X', 'linger.ms=200'], { keepsInput: true });
+      const scans = parcels(codec).map((parcel) => ({ parcel, place: 'Oslo', padding: parcel.repeat(100) }));
+      child.stdin?.end(scans.map((scan) => `${JSON.stringify(scan)}\n`).join(''));
+      expect((await result).code).toBe(0);
+    }
+    rig.start(['kafka/from-kafka.js', topic], { KAFKA_BROKERS: brokers });
+    await rig.untilEvents('scans/', 600);
+    const events = await rig.eventsOf<Scan>('scans/', 'Scanned', 'Rejected');
+    expect(events.map(({ parcel }) => parcel)).toEqual(codecs.flatMap(parcels));
+    await rig.kv.delete({ prefix: 'scans/' });
+  });
+
   test('every message from Kafka is published once and in order, and a bad offset stops the bridge', async () => {
     const topic = `scans-${randomUUID()}`;
     const [command, environment] = [['kafka/from-kafka.js', topic], { KAFKA_BROKERS: brokers }];

@@ -1,9 +1,11 @@
 // examples/postgres against a real PostgreSQL server.
 
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import pg from 'pg';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../../src/kit/index.js';
 import { startProgram, untilPrints } from '../../e2e/processes.js';
@@ -58,6 +60,41 @@ export function postgresSuite(rig: Rig, path: string): void {
     );
     expect(await rig.eventsOf('signups/', 'SignedUp')).toEqual(numbers(1, 31).map(signup));
     expect(await column('SELECT error FROM outbox')).toEqual([expect.stringContaining('data.email')]);
+  });
+
+  test('the relay replaces a connection that falls silent, and one that never responds', async () => {
+    const target = new URL(server.address);
+    const sockets: Socket[] = [];
+    let connections = 0;
+    const proxy = createServer((inbound) => {
+      sockets.push(inbound.on('error', () => undefined));
+      if (++connections === 2) return;
+      const outbound = connect(Number(target.port), target.hostname).on('error', () => undefined);
+      sockets.push(outbound);
+      inbound.pipe(outbound).pipe(inbound);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => {
+      for (const socket of sockets) socket.destroy();
+      proxy.close();
+    });
+    const url = Object.assign(new URL(target), { port: (proxy.address() as AddressInfo).port });
+    const relayed = await rig.kv.count({ prefix: 'signups/e/' });
+    const insert = () =>
+      pool.query("INSERT INTO outbox (type, data) VALUES ('SignedUp', $1)", [{ email: 'ada@example.com' }]);
+
+    rig.start(['postgres/outbox.js'], { DATABASE_URL: url.href });
+    await insert();
+    await rig.untilEvents('signups/', relayed + 1);
+    for (const socket of sockets) socket.unpipe();
+    await insert();
+    await until(() => connections >= 2, 'a second connection');
+    await rig.untilEvents('signups/', relayed + 2);
+    await until(
+      async () => (await column('SELECT id FROM outbox WHERE error IS NULL')).length === 0,
+      'an empty outbox',
+    );
+    expect(await rig.kv.count({ prefix: 'signups/e/' })).toBe(relayed + 2);
   });
 
   test('a transfer commits on both sides or on neither, wherever the worker is killed', async () => {
