@@ -1,8 +1,9 @@
 // Runs examples/shop under chaos, and changes three keys behind its back to prove that its audit can fail.
-// Runs it again with access control.
+// Runs it again with access control and rolling restarts.
 
 import { afterAll, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
+import { iterations } from '../iterations.js';
 import { waitTimeoutMs } from '../waiting.js';
 import { root } from './doc-examples.js';
 import { cleanUpAll, connectTo, onCleanup, pressCtrlC, startProgram, untilPrints } from './processes.js';
@@ -42,50 +43,59 @@ test('after chaos, the audit of the shop finds three planted errors and no other
   expect(code).toBe(1);
 });
 
-test('with --access, the shop adds up although no service can reach the keys of another', async () => {
-  const args = [script, '--access', '--seconds', '3600'];
-  const shop = startProgram(process.execPath, args, { cwd: root, ownGroup: true });
-  const opened = /as the users (.+); KVORUM_TOKEN=(\S+)\n.*KVORUM_ENDPOINTS=(\S+)\n/;
-  await untilPrints(shop, opened);
-  const [, users, adminToken, endpoints = ''] = opened.exec(shop.stdout()) ?? [];
-  expect(users).toBe('user, order, inventory, payment');
-  const connectWith = async (token: string | undefined) => {
-    const kv = await connect({
-      endpoints: endpoints.split(','),
-      token,
-      lazy: true,
-      timeoutMs: waitTimeoutMs,
-    });
-    onCleanup(() => kv.close());
-    return kv;
-  };
-  const denied = { code: 'DENIED' };
-  await expect((await connectWith(undefined)).get('payment/revenue')).rejects.toMatchObject(denied);
+const restarts = iterations(20, 2);
 
-  const admin = await connectWith(adminToken);
-  const names = ['user', 'order', 'inventory', 'payment'];
-  for (const name of names) {
-    const kv = await connectWith((await admin.access.createToken(name)).token);
-    await kv.get(`${name}/probe`);
-    for (const other of names.filter((each) => each !== name)) {
-      await expect(kv.get(`${other}/probe`)).rejects.toMatchObject(denied);
-      for (const prefix of [
-        `${other}/`,
-        `${other}/events/e/`,
-        `${other}/events/c/other/`,
-        `services/${other}/`,
-      ]) {
-        await expect(kv.put(`${prefix}probe`, '')).rejects.toMatchObject(denied);
+test(
+  'rolling restarts repeat no outside call, and no service can reach the keys of another',
+  async () => {
+    const args = [script, '--access', '--restarts', String(restarts), '--seconds', '3600'];
+    const shop = startProgram(process.execPath, args, { cwd: root, ownGroup: true });
+    const opened = /as the users (.+); KVORUM_TOKEN=(\S+)\n.*KVORUM_ENDPOINTS=(\S+)\n/;
+    await untilPrints(shop, opened);
+    const [, users, adminToken, endpoints = ''] = opened.exec(shop.stdout()) ?? [];
+    expect(users).toBe('user, order, inventory, payment');
+    const connectWith = async (token: string | undefined) => {
+      const kv = await connect({
+        endpoints: endpoints.split(','),
+        token,
+        lazy: true,
+        timeoutMs: waitTimeoutMs,
+      });
+      onCleanup(() => kv.close());
+      return kv;
+    };
+    const denied = { code: 'DENIED' };
+    await expect((await connectWith(undefined)).get('payment/revenue')).rejects.toMatchObject(denied);
+
+    const admin = await connectWith(adminToken);
+    const names = ['user', 'order', 'inventory', 'payment'];
+    for (const name of names) {
+      const kv = await connectWith((await admin.access.createToken(name)).token);
+      await kv.get(`${name}/probe`);
+      for (const other of names.filter((each) => each !== name)) {
+        await expect(kv.get(`${other}/probe`)).rejects.toMatchObject(denied);
+        for (const prefix of [
+          `${other}/`,
+          `${other}/events/e/`,
+          `${other}/events/c/other/`,
+          `services/${other}/`,
+        ]) {
+          await expect(kv.put(`${prefix}probe`, '')).rejects.toMatchObject(denied);
+        }
       }
     }
-  }
-  pressCtrlC(shop);
+    for (let number = 1; number <= restarts; number++)
+      await untilPrints(shop, new RegExp(`restart ${number} of`));
+    pressCtrlC(shop);
 
-  const { code, stdout, stderr } = await shop.result;
-  expect(stderr).toBe('');
-  expect(stdout).toMatch(/^ok +orders: \d+ placed = [1-9]\d* completed.*\nok +stock.*\nok +money/m);
-  expect(code).toBe(0);
-});
+    const { code, stdout, stderr } = await shop.result;
+    expect(stderr).toBe('');
+    expect(stdout).toMatch(/^ok +orders: \d+ placed = [1-9]\d* completed.*\nok +stock.*\nok +money/m);
+    expect(stdout).toMatch(/^ok +calls: [1-9]\d+ outside calls, 0 repeated$/m);
+    expect(code).toBe(0);
+  },
+  restarts * waitTimeoutMs + 180_000,
+);
 
 test('the shop rejects a bad duration', async () => {
   const { code, stderr } = await startProgram(process.execPath, [script, '--seconds', '5m'], { cwd: root })

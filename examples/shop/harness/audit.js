@@ -75,3 +75,13 @@ function checkHolds(holds, expect, completed) {
   expect('open holds', count('held'), 0);
   expect('confirmed holds', count('confirmed'), completed.length);
 }
+
+/** A crash may repeat a call, which its idempotency key makes harmless. An orderly restart must not. */
+export function auditCalls(calls, mayRepeat) {
+  const repeated = [...calls].filter(([, count]) => count > 1);
+  return {
+    name: 'calls',
+    summary: `${calls.size} outside calls, ${repeated.length} repeated`,
+    errors: mayRepeat ? [] : repeated.map(([call, count]) => `${call}: expected 1, found ${count}`),
+  };
+}

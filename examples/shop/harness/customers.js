@@ -46,14 +46,14 @@ export class Customers {
     const open = new Set();
     for (let number = 1; !signal.aborted || number <= ordersMin; number++) {
       if (open.size >= openOrdersMax) await Promise.race(open);
-      const visit = this.#visit(orderNumber(number)).then(() => open.delete(visit));
+      const visit = this.#visit(orderNumber(number), number % 4 === 0).then(() => open.delete(visit));
       open.add(visit);
       await sleep(200);
     }
     await Promise.all(open);
   }
 
-  async #visit(order) {
+  async #visit(order, isNewcomer) {
     const record = { ...order, state: 'pending' };
     this.ledger.orders.set(order.order, record);
     await this.#call('order', 'place', order);
@@ -61,10 +61,17 @@ export class Customers {
       await sleep(400);
       Object.assign(record, await this.#call('order', 'status', order.order));
     }
+    if (isNewcomer) await this.#welcome(`guest-${order.order}`);
     // Replacing what was sold and spent keeps a long run going.
     if (record.state !== 'completed') return;
     await this.#deliver(order.sku, order.count);
     await this.#deposit(order.user, order.count * priceCents[order.sku]);
+  }
+
+  /** New users keep the payment service's follower busy. The deposit succeeds once it has opened their account. */
+  async #welcome(user) {
+    await this.#call('user', 'register', { user, country: 'NO' });
+    await this.#deposit(user, 100);
   }
 
   #deliver(sku, count) {

@@ -27,6 +27,10 @@ export class Link {
     for (const socket of this.#sockets) socket.destroy();
   }
 
+  close() {
+    this.#server.close();
+  }
+
   #accept(inbound) {
     if (this.to.port === undefined) return void inbound.destroy();
     const outbound = connect({ host: '127.0.0.1', port: this.to.port, noDelay: true });

@@ -3,8 +3,8 @@
 import { log, service } from 'kvorum/kit';
 import { z } from 'zod';
 
-/** How long the work and the address of a dead process stay assigned to it. Short, to show recovery quickly. */
-export const ttlMs = 2_000;
+/** How long the work and the address of a dead process stay assigned to it, and how long a call may take. */
+export const ttlMs = Number(process.env.SHOP_TTL_MS ?? 2_000);
 
 /** The credit in every new account. */
 export const welcomeCents = 500;

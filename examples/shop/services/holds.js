@@ -4,6 +4,7 @@
 import { Fatal } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, Id } from './contracts.js';
+import { countCall } from './outside.js';
 
 const Step = z.object({ id: z.string().min(1).max(512) });
 const Request = Step.extend({ item: Id, amount: Amount });
@@ -15,13 +16,17 @@ const Hold = z.union([
 /** Returns the methods `hold`, `confirm` and `release`. Each of `effects` runs at most once per step. */
 export function holdMethods(kv, prefix, effects) {
   const holds = kv.collection(prefix, Hold);
-  const withRow = (schema, change) => (input) => {
+  const withRow = (name, schema, change) => async (input) => {
     const request = schema.parse(input);
-    return kv.transact(async (tx) => change(tx, request, (await holds.in(tx).get(request.id))?.value));
+    const result = await kv.transact(async (tx) =>
+      change(tx, request, (await holds.in(tx).get(request.id))?.value),
+    );
+    await countCall(name, request.id);
+    return result;
   };
 
   return {
-    hold: withRow(Request, async (tx, { id, item, amount }, row) => {
+    hold: withRow('hold', Request, async (tx, { id, item, amount }, row) => {
       if (row?.state === 'released') throw new Fatal(`hold ${id} was already released`);
       if (row !== undefined) return row.result;
       const result = await effects.hold(tx, item, amount);
@@ -29,14 +34,14 @@ export function holdMethods(kv, prefix, effects) {
       return result;
     }),
 
-    confirm: withRow(Step, (tx, { id }, row) => {
+    confirm: withRow('confirm', Step, (tx, { id }, row) => {
       if (row?.state === 'confirmed') return;
       if (row?.state !== 'held') throw new Fatal(`hold ${id} is missing or was released`);
       effects.confirm(tx, row.item, row.amount);
       holds.in(tx).put(id, { ...row, state: 'confirmed' });
     }),
 
-    release: withRow(Step, (tx, { id }, row) => {
+    release: withRow('release', Step, (tx, { id }, row) => {
       if (row?.state === 'released') return;
       if (row?.state === 'confirmed') throw new Fatal(`hold ${id} was already confirmed`);
       if (row !== undefined) effects.release(tx, row.item, row.amount);

@@ -1,9 +1,17 @@
-// The process of one service: it connects to the cluster, serves the service's methods and registers.
+// The process of one service: it connects to the cluster, serves the service's methods and registers. On SIGTERM
+// it finishes what it has begun, and exits.
 
+import { once } from 'node:events';
 import { connect } from 'kvorum';
 import { registry, ttlMs } from './contracts.js';
 import { serve } from './rpc.js';
 
+/** How long running handlers may go on after SIGTERM. Kubernetes kills a process after 30 s. */
+const graceMs = 25_000;
+/** How long callers may need to notice that this address is gone. */
+const drainMs = 1_000;
+
+const terminated = new Promise((resolve) => process.on('SIGTERM', resolve));
 process.on('disconnect', () => process.exit());
 if (!process.connected) process.exit();
 
@@ -16,15 +24,33 @@ const report = (error) => verbose && console.error(`${name}: ${error.message}`);
 const kv = await connect({ endpoints, token, endpointsOnly: true, timeoutMs: 120_000 });
 const { user } = await kv.access.whoami();
 const { start } = await import(`./${name}.js`);
-process.send({ user, port: await serve(await start(kv, report)) });
+const background = [];
+const server = await serve(await start(kv, (running) => background.push(running.on('error', report))));
+process.send({ user, port: server.address().port });
 
 // The first registration fails if an outage outlasts its lease. Later ones are retried by the kit.
-for (;;) {
+let registration;
+while (registration === undefined) {
   try {
-    await registry(kv, name).register({ address }, { ttlMs });
-    break;
+    registration = await registry(kv, name).register({ address }, { ttlMs });
   } catch (error) {
     report(error);
     await kv.clock.sleep(500);
   }
 }
+process.send({ isRegistered: true });
+
+/** Leaves the registry first, so that no caller finds the port closed. Then waits for the open requests. */
+async function stopServing() {
+  await registration.close();
+  await kv.clock.sleep(drainMs);
+  // Without this, a connection that is busy now would stay open for its keep-alive time.
+  server.keepAliveTimeout = 1;
+  await once(server.close(), 'close');
+}
+
+await terminated;
+await Promise.all([stopServing(), ...background.map((running) => running.close({ graceMs }))]);
+// The client comes last, because the handlers commit through it.
+await kv.close();
+process.exit();

@@ -3,6 +3,7 @@
 import { Fatal, once, task } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, Id, orderEvents, ttlMs } from './contracts.js';
+import { callOutside } from './outside.js';
 import { clientOf } from './rpc.js';
 
 const Order = z.object({ order: Id, user: Id, sku: Id, count: Amount });
@@ -14,7 +15,7 @@ const holdAt = (call, item, amount) => ({
   undo: ({ id }) => call('release', { id }),
 });
 
-export async function start(kv, report) {
+export async function start(kv, supervise) {
   const [users, inventory, payment] = await Promise.all(
     ['user', 'inventory', 'payment'].map((name) => clientOf(kv, name)),
   );
@@ -29,7 +30,8 @@ export async function start(kv, report) {
     const cents = await step('reserve', holdAt(inventory, sku, count));
     await step('pay', holdAt(payment, user, cents));
     await step('ship', {
-      run() {
+      async run({ id }) {
+        await callOutside('carrier', id);
         if (country === 'AQ') throw new Fatal('no carrier for the address');
       },
       // Confirmations run in order, so the stock and the money have moved before this one.
@@ -40,7 +42,7 @@ export async function start(kv, report) {
       },
     });
   }
-  checkouts.work(checkout, { parallel: 8, ttlMs }).on('error', report);
+  supervise(checkouts.work(checkout, { parallel: 8, ttlMs }));
 
   return {
     /** The order, its event and its checkout are one transaction. */

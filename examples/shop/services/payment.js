@@ -4,17 +4,21 @@ import { Fatal, once } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, Id, ttlMs, userEvents, welcomeCents } from './contracts.js';
 import { holdMethods } from './holds.js';
+import { callOutside } from './outside.js';
 
 const Deposit = z.object({ id: Id, user: Id, cents: Amount });
 
-export function start(kv, report) {
+export function start(kv, supervise) {
   const balances = kv.collection('payment/balances/', z.int());
   const requests = once(kv, 'payment/requests/');
 
   const accounts = {
-    Registered: ({ data }, { tx }) => tx.increment(`payment/balances/${data.user}`, welcomeCents),
+    async Registered({ data }, { tx, id }) {
+      tx.increment(`payment/balances/${data.user}`, welcomeCents);
+      await callOutside('welcome mail', id);
+    },
   };
-  userEvents(kv).follow('accounts', accounts, { ttlMs }).on('error', report);
+  supervise(userEvents(kv).follow('accounts', accounts, { ttlMs }));
 
   async function balanceOf(tx, user) {
     const entry = await balances.in(tx).get(user);

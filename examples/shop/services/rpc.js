@@ -6,12 +6,11 @@ import { json } from 'node:stream/consumers';
 import { KvorumError } from 'kvorum';
 import { Fatal } from 'kvorum/kit';
 import { ZodError } from 'zod';
-import { registry } from './contracts.js';
+import { registry, ttlMs } from './contracts.js';
 
 const requestBytesMax = 4_096;
-const callTimeoutMs = 2_000;
 
-/** Serves each function of `methods` as `POST /<name>`. Status 422 is final, and 503 asks for a retry. */
+/** Serves each function of `methods` as `POST /<name>`. Status 422 is final, and 503 asks for a retry. Returns the server. */
 export async function serve(methods) {
   const server = createServer(async (incoming, response) => {
     try {
@@ -26,7 +25,7 @@ export async function serve(methods) {
     }
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  return server.address().port;
+  return server;
 }
 
 function isFinal(error) {
@@ -42,7 +41,7 @@ export async function clientOf(kv, name) {
     const instance = instances.pick();
     if (instance === undefined) throw new Error(`the ${name} service has no live instance`);
     const response = await new Promise((resolve, reject) => {
-      const options = { method: 'POST', signal: AbortSignal.timeout(callTimeoutMs) };
+      const options = { method: 'POST', signal: AbortSignal.timeout(ttlMs) };
       request(`http://${instance.address}/${method}`, options, resolve)
         .on('error', reject)
         .end(JSON.stringify(input));

@@ -3,25 +3,25 @@
 import { Fatal, once } from 'kvorum/kit';
 import { z } from 'zod';
 import { Id, orderEvents, ttlMs, userEvents } from './contracts.js';
+import { callOutside } from './outside.js';
 
 const User = z.object({ user: Id, country: z.string().length(2) });
 
-export function start(kv, report) {
+export function start(kv, supervise) {
   const users = kv.collection('user/users/', User);
   const events = userEvents(kv);
   const requests = once(kv, 'user/requests/');
 
   const receipts = {
-    Completed({ data }, { tx, attempt }) {
+    async Completed({ data }, { tx, id, attempt }) {
       tx.increment(`user/receipts/${data.order}`);
       tx.increment(`user/spent/${data.user}`, data.cents);
       // A simulated failure. The writes of a failed attempt are dropped, so the receipt counts once.
       if (attempt === 1 && data.order.endsWith('1')) throw new Error('the mail server is busy');
+      await callOutside('receipt mail', id);
     },
   };
-  orderEvents(kv)
-    .on('receipts', receipts, { parallel: 4, attempts: 20, backoffMs: 100, ttlMs })
-    .on('error', report);
+  supervise(orderEvents(kv).on('receipts', receipts, { parallel: 4, attempts: 20, backoffMs: 100, ttlMs }));
 
   return {
     register(input) {

@@ -1,0 +1,65 @@
+// Formats the output of `kvorum task show`. Ids, names, values and errors come from applications, so each is escaped
+// and cannot begin a line of its own.
+
+import { visible } from '../../../base/escapes.js';
+import type { ErrorDetails } from '../../../kit/common/errors.js';
+import type { TaskDetails, ValuePreview } from '../../../kit/task/types.js';
+import { formatError, formatTime } from './shared.js';
+
+type Field = readonly [label: string, value: string | number | undefined];
+
+const labelWidth = 13;
+
+export function formatTaskDetails(task: TaskDetails): string[] {
+  const time = (timeMs: number | undefined): string | undefined =>
+    timeMs === undefined ? undefined : formatTime(timeMs);
+  const fields: Field[] = [
+    ['id', task.id],
+    ['state', task.state],
+    ['attempts', task.attempts],
+    ['ordering key', task.key],
+    ['code', task.code],
+    ['created', time(task.createdMs)],
+    ['due', time(task.dueMs)],
+    ['ended', time(task.endedMs)],
+    ['worker', task.worker],
+    ['decision', task.decision],
+    ['event type', task.eventType],
+    ['input', formatValue(task.input)],
+    ['result', formatValue(task.result)],
+    ...task.steps.flatMap(({ name, id, state, result }, index): Field[] => [
+      [`step ${index + 1}`, `${name}: ${state}`],
+      ['  id', id],
+      ['  result', formatValue(result)],
+    ]),
+    ['failed step', task.failedStep],
+    ...errorFields('error', task.error),
+  ];
+  return fields.flatMap(([label, value]) =>
+    value === undefined ? [] : [`${label.padEnd(labelWidth)} ${visible(String(value))}`],
+  );
+}
+
+function formatValue(value: ValuePreview | undefined): string | undefined {
+  if (value === undefined) return undefined;
+  const { format, text, isTruncated, bytes, version } = value;
+  const notes = [
+    ...(format === 'json' ? [] : [format]),
+    ...(version === 1 ? [] : [`version ${version}`]),
+    ...(isTruncated ? [`cut short, ${bytes} bytes in all`] : []),
+  ];
+  return notes.length === 0 ? text : `${text} (${notes.join(', ')})`;
+}
+
+function errorFields(label: string, error: ErrorDetails | undefined): Field[] {
+  if (error === undefined) return [];
+  const lines = error.stack?.split('\n') ?? [];
+  // A stack from V8 repeats the message before its frames.
+  const firstFrame = lines.findIndex((line) => /^ +at /.test(line));
+  const frames = firstFrame < 0 ? [] : lines.slice(firstFrame);
+  return [
+    [label, formatError(error)],
+    ...frames.map((line): Field => ['', `  ${line.trim()}`]),
+    ...errorFields('caused by', error.cause),
+  ];
+}
