@@ -384,6 +384,19 @@ describe('a log with keepMs', () => {
       await cluster.waitFor(async () => (await remaining(kv)) === 0, soon);
     }));
 
+  test('is trimmed neither early nor never because one clock is a year ahead', () =>
+    withNode(async (kv, cluster) => {
+      const fast = cluster.client({ name: 'fast' });
+      (cluster.processOf('fast') ?? expect.unreachable()).wallOffsetMs += 365 * 86_400_000;
+      await log(kv, 'bus/', schemas, { keepMs }).publish(added(1));
+      expect([await trim(fast, keys), await remaining(kv)]).toEqual(['waiting', 1]);
+
+      await kv.delete({ prefix: 'bus/' });
+      await shortLivedBus(fast).publish(added(2));
+      await shortLivedBus(kv).publish(added(3));
+      await cluster.waitFor(async () => (await remaining(kv)) === 0, soon);
+    }));
+
   test('is trimmed past a corrupt record', () =>
     withNode(async (kv, cluster) => {
       await kv.batch([{ putStamped: keys.events, value: 'not an event' }]);

@@ -1,4 +1,4 @@
-// Logs, followers, `on`, retention, migrations and services under seeded faults. Handlers run repeatedly here, and
+// Logs, followers, `on`, retention, migrations and services under seeded faults and deployments. Handlers run repeatedly here, and
 // every effect must still count once and in order. KVORUM_KIT_SEEDS sets the number of seeds.
 
 import { describe, expect, test } from 'vitest';
@@ -10,7 +10,10 @@ import {
   service,
   type EventHandlers,
   type Follower,
+  type HandlerContext,
   type Migration,
+  type Running,
+  type Subscription,
 } from '../../src/kit/index.js';
 import { listEvents, listFollowers, type StoredEvent } from '../../src/kit/log/inspect.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
@@ -119,6 +122,23 @@ function copyBus(kv: Kvorum, name: string): Follower {
   return follower;
 }
 
+/** Starts a release of a service. Only the newer one handles `Noted`. `calls` stands for another system. */
+function startRelease(kv: Kvorum, isNewer: boolean, random: Prng, calls: string[]): [Follower, Subscription] {
+  const handlersOf = (name: string): EventHandlers<typeof schemas> => {
+    const handle = async ({ id }: { id: string }, context: HandlerContext): Promise<void> => {
+      calls.push(context.id);
+      context.tx.putStamped(`${name}/`, id);
+      await kv.clock.sleep(random.integer(0, 300));
+    };
+    return isNewer ? { Added: handle, Noted: handle } : { Added: handle };
+  };
+  const events = log(kv, 'log/', schemas);
+  const follower = events.follow('f', handlersOf('followed'), { ttlMs });
+  const subscription = events.on('h', handlersOf('handled'), { ttlMs, parallel: 3, attempts: 1_000 });
+  for (const running of [follower, subscription]) errorsOf(running);
+  return [follower, subscription];
+}
+
 describe.for(seeds)('seed %i', (seed) => {
   test('every event is stored once, handled once and in order, and trimmed only afterwards', async () => {
     await using cluster = await testCluster({ seed });
@@ -182,11 +202,61 @@ describe.for(seeds)('seed %i', (seed) => {
     cluster.check();
   });
 
+  test.for([
+    ['repeat no outside call', false],
+    ['lose and repeat no write under faults', true],
+  ] as const)('deployments and rollbacks %s', async ([, hasFaults]) => {
+    await using cluster = await testCluster({ seed, nodes: hasFaults ? 3 : 1 });
+    const [kv, random, calls] = [
+      cluster.client({ name: 'checker', ...settled }),
+      new Prng(seed),
+      [] as string[],
+    ];
+    const events = log(kv, 'log/', schemas);
+    // The new type is recorded before its first event, as in a deployment that updates consumers first.
+    const canary = startRelease(kv, true, random, calls);
+    await Promise.all(canary.map((running) => running.started.then(() => running.close())));
+    let isOver = false;
+    const deploying = ['p1', 'p2'].map(async (name) => {
+      const client = victim(cluster, name);
+      (cluster.processOf(name) ?? expect.unreachable()).wallOffsetMs += random.integer(-3_600_000, 3_600_000);
+      for (let old: Running[] = []; ; await cluster.advance(random.integer(300, 2_500))) {
+        const isLast = isOver;
+        const next = startRelease(client, isLast || random.chance(0.5), random, calls);
+        const graceMs = hasFaults ? random.pick([0, 100, 5_000]) : 5_000;
+        await Promise.all(old.map((running) => running.close({ graceMs })));
+        if (isLast) return;
+        old = next;
+      }
+    });
+    const writing = (async () => {
+      for (let n = 0; !isOver; n++, await cluster.advance(random.integer(0, 500))) {
+        const event = random.chance(0.2) ? ({ type: 'Noted', data: '' } as const) : added(n);
+        await events.publish(event).catch((error: unknown) => expect(KvorumError.is(error)).toBe(true));
+      }
+    })();
+    await (hasFaults
+      ? injectFaults(cluster, { victims: ['p1', 'p2'], faultMsMax })
+      : cluster.advance(12_000));
+    isOver = true;
+    await Promise.all([...deploying, writing]);
+
+    const ids = (await collect(listEvents(kv, 'log/'))).map(({ id }) => id);
+    const isDone = async (prefix: string): Promise<boolean> => (await kv.count({ prefix })) >= ids.length;
+    await cluster.waitFor(async () => (await isDone('followed/')) && isDone('handled/'), settled);
+    expect(ids.length).toBeGreaterThan(10);
+    expect(await valuesBelow(kv, 'followed/')).toEqual(ids);
+    expect((await valuesBelow(kv, 'handled/')).sort()).toEqual(ids.toSorted());
+    if (!hasFaults) expect([calls.length, new Set(calls).size]).toEqual([2 * ids.length, 2 * ids.length]);
+    cluster.check();
+  });
+
   test('every migration is applied once and in order', async () => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client({ name: 'checker', ...settled });
     await kv.batch(Array.from({ length: 140 }, (_, at) => ({ put: `users/${at}`, value: '' })));
     const ids = [...'abcdefghij'];
+    const random = new Prng(seed);
     let isHealed = false;
     const migrating = ['m1', 'm2'].map(async (name) => {
       const client = victim(cluster, name);
@@ -204,7 +274,11 @@ describe.for(seeds)('seed %i', (seed) => {
       // A restore can undo migrations after a call has returned, so each process starts again and again.
       for (let isDone = false; !isDone; await client.clock.sleep(500)) {
         const wasHealed = isHealed;
-        isDone = await migrate(client, 'm/', list, { ttlMs }).then(
+        // Until the end, a process may be an older release with a shorter list, and a deployment may stop it.
+        const release = wasHealed ? list : list.slice(0, random.integer(1, list.length));
+        const stop = new AbortController();
+        if (!wasHealed) client.clock.setTimer(random.integer(500, 6_000), () => stop.abort());
+        isDone = await migrate(client, 'm/', release, { ttlMs, signal: stop.signal }).then(
           () => wasHealed,
           (error: unknown) =>
             KvorumError.is(error) && error.code !== 'CONFLICT' ? false : expect.unreachable(String(error)),

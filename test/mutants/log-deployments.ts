@@ -53,4 +53,15 @@ export const logDeploymentMutants: readonly Mutant[] = [
     test: { file: migrations, name: 'is refused if a range that it began has changed' },
     edits: [{ file: 'kit/migrate/run.ts', find: 'this.#verifySkippedCalls();', replace: '' }],
   },
+  {
+    id: 'LD7',
+    name: 'a process trims a log by its own clock',
+    test: {
+      file: 'test/kit/follow.slow.test.ts',
+      name: 'is trimmed neither early nor never because one clock is a year ahead',
+    },
+    edits: [
+      { file: 'kit/log/retention.ts', find: 'nowMs = clock.wallMs()', replace: 'nowMs = kv.clock.wallMs()' },
+    ],
+  },
 ];

@@ -67,6 +67,8 @@ export interface About {
   readonly keepMs?: number | undefined;
   /** The last position that was trimmed; empty if none was. */
   readonly floor: string;
+  /** The events up to `position` existed at `timeMs`. It keeps a writer's fast clock from stopping retention. */
+  readonly seen?: { readonly position: string; readonly timeMs: number } | undefined;
 }
 
 export function parseAbout(entry: Stored): About {

@@ -1,10 +1,11 @@
 // Deletes the old events of an event log that has `keepMs`. Any client that publishes or consumes events may
 // do this. Each deletion compares the log's settings key, so only one concurrent attempt succeeds. An event
-// is deleted only after every consumer has handled it.
+// is deleted only after every consumer has handled it. Ages are measured by the leader's clock.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
 import { pause } from '../common/backoff.js';
+import { ClusterClock } from '../common/cluster-clock.js';
 import { pagesOf } from '../common/pages.js';
 import { stampAfter, stampOf } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
@@ -14,6 +15,8 @@ import type { LogStore } from './store.js';
 const intervalMsMax = 60_000;
 /** The most events that one transaction deletes. */
 const trimEventsMax = 5_000;
+/** An event that is further in the future than this was written with a wrong clock. */
+const aheadMsMax = 60_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
 const trimming = new WeakMap<Kvorum, Map<string, boolean>>();
@@ -61,14 +64,31 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   if (oldest === undefined) return 'empty';
   if (entry === undefined) return 'unconfigured';
   if (about?.keepMs === undefined) return 'empty';
-  const oldMs = kv.clock.wallMs() - about.keepMs;
-  if ((timeOf(oldest) ?? -Infinity) > oldMs) return 'waiting';
+  const clock = ClusterClock.for(kv);
+  await clock.sync();
+  const nowMs = clock.wallMs();
+  const oldMs = nowMs - about.keepMs;
+  const oldestMs = timeOf(oldest, about) ?? -Infinity;
+  if (oldestMs > nowMs + aheadMsMax) {
+    const seen = { position: stampAfter(revision), timeMs: nowMs };
+    const value = JSON.stringify({ ...about, seen } satisfies About);
+    await kv.txn({
+      compare: [{ key: entry.key, modRevision: entry.modRevision }],
+      success: [{ put: entry.key, value }],
+    });
+  }
+  if (oldestMs > oldMs) return 'waiting';
   let bound = stampAfter(revision);
   for (const { kind, position } of (await listCursors(kv, keys)).values()) {
     if (kind !== 'forgotten' && position < bound) bound = position;
   }
   if (bound <= about.floor) return 'waiting';
-  const floor = await lastOlderThan(kv, { start: range.start, end: keys.eventsAfter(bound).start }, oldMs);
+  const floor = await lastOlderThan(
+    kv,
+    { start: range.start, end: keys.eventsAfter(bound).start },
+    about,
+    oldMs,
+  );
   if (floor === undefined) return 'waiting';
   const { succeeded } = await kv.txn({
     compare: [{ key: keys.about, modRevision: entry.modRevision }],
@@ -83,13 +103,14 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
 async function lastOlderThan(
   kv: Kvorum,
   range: { readonly start: string; readonly end: string },
+  about: About,
   oldMs: number,
 ): Promise<string | undefined> {
   let last: string | undefined;
   let count = 0;
   for await (const page of pagesOf(kv, range)) {
     for (const entry of page) {
-      const timeMs = timeOf(entry);
+      const timeMs = timeOf(entry, about);
       if ((timeMs ?? -Infinity) > oldMs || count++ === trimEventsMax) return last;
       if (timeMs !== undefined) last = stampOf(entry.keyText);
     }
@@ -98,9 +119,10 @@ async function lastOlderThan(
 }
 
 /** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
-function timeOf(entry: Entry): number | undefined {
+function timeOf(entry: Entry, { seen }: About): number | undefined {
+  const latestMs = seen !== undefined && stampOf(entry.keyText) <= seen.position ? seen.timeMs : Infinity;
   try {
-    return parseEvent(entry).header.timeMs;
+    return Math.min(parseEvent(entry).header.timeMs, latestMs);
   } catch {
     return undefined;
   }
