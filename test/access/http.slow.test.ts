@@ -1,8 +1,10 @@
 // Access control over the HTTP API, without sockets: the rights of every route, tokens, logins and the table.
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
 import type { KvorumClient } from '../../src/client/index.js';
 import { routes } from '../../src/gateway/http/routes/index.js';
+import { Fatal, task } from '../../src/kit/index.js';
 import { HttpCaller, type Options, type Response } from '../gateway/http/caller.js';
 
 const users = ['idle', 'reader', 'writer', 'editor', 'admin'] as const;
@@ -89,6 +91,13 @@ const table: readonly (readonly [string, string, readonly User[], number])[] = [
   ['GET /v1/kit/tasks', 'GET /kit/tasks?prefix=a/tasks/&state=dead', readers, 200],
   ['GET /v1/kit/task', 'GET /kit/task?prefix=a/tasks/&id=1', readers, 404],
   ['POST /v1/kit/task', 'POST /kit/task {"prefix":"a/tasks/","id":"1","action":"retry"}', readers, 409],
+  ['GET /v1/kit/dead-letters', 'GET /kit/dead-letters?prefix=a/tasks/', readers, 200],
+  [
+    'POST /v1/kit/dead-letters',
+    'POST /kit/dead-letters {"prefix":"a/tasks/","action":"retry"}',
+    readers,
+    200,
+  ],
   ['GET /v1/kit/services', 'GET /kit/services?prefix=a/', readers, 200],
   ['GET /v1/status', 'GET /status', users, 200],
   ['GET /v1/whoami', 'GET /whoami', users, 200],
@@ -120,6 +129,19 @@ test.each(table)('%s is open only to users with its rights: %s', async (_route, 
   expect(await statusOf({})).toBe(401);
   expect(await statusOf(certificate('unknown'))).toBe(403);
   ended.abort();
+});
+
+test("a reader sees a dead letter's input, and only an editor changes it", async () => {
+  const jobs = task(admin, 'a/jobs/', { input: z.string() });
+  const worker = jobs.work(() => Promise.reject(new Fatal('broken'))).on('error', () => undefined);
+  await expect((await jobs.start('secret', { id: '1' })).result()).rejects.toThrow('broken');
+  await worker.close();
+  const show = (user: User) => send('GET /kit/task?prefix=a/jobs/&id=1', as(user));
+  const discard = (user: User) =>
+    send('POST /kit/dead-letters {"prefix":"a/jobs/","action":"discard"}', as(user));
+  expect([(await show('writer')).status, (await discard('reader')).status]).toEqual([403, 403]);
+  expect((await show('reader')).json).toMatchObject({ task: { state: 'dead' }, input: { text: '"secret"' } });
+  expect((await discard('editor')).json).toMatchObject({ changed: 1 });
 });
 
 test('a route that the node serves by itself needs a user', async () => {

@@ -87,6 +87,77 @@ test('kvorum task lists, retries, cancels and discards', async () => {
   expect(await run('task retry jobs/ c')).toMatchObject({ code: 3 });
 });
 
+/** Leaves a dead saga for each id. Its step `mail` was not undone, but the step before it was. */
+async function failSagas(prefix: string, ids: readonly string[]): Promise<void> {
+  const sagas = task(running.client, prefix, { input: z.string() });
+  const worker = sagas.work(async (input, { step }) => {
+    await step('hold', { run: () => 7, undo: () => undefined });
+    await step('mail', { run: () => 'sent' });
+    await step(input.endsWith('a') ? 'ship' : 'pay', {
+      run: () =>
+        Promise.reject(new Fatal(`no ${input}`, { cause: new Error('red\u001b[31m\nstate  forged') })),
+    });
+  });
+  worker.on('error', () => undefined);
+  for (const id of ids) await expect((await sagas.start(`order ${id}`, { id })).result()).rejects.toThrow();
+  await worker.close();
+}
+
+test('kvorum task shows why a saga failed, and pages and changes dead letters', async () => {
+  await failSagas('sagas/', ['a', 'b', 'c']);
+  const shown = (await linesOf('task show sagas/ a --max-length 4')).join('\n');
+  expect(shown).toMatch(/^input +"ord \(cut short, 9 bytes in all\)\nstep 1 +hold: undone$/m);
+  expect(shown).toMatch(/^failed step +ship\nerror +Fatal: no order a\n +at .*kit-log\.test/m);
+  expect(shown).toMatch(/^caused by +Error: red\\x1b\[31m\\nstate {2}forged$/m);
+  expect(await jsonOf('task show sagas/ b')).toMatchObject([
+    { input: { text: '"order b"' }, failedStep: 'pay' },
+  ]);
+  expect(await jsonOf('task list sagas/ --state dead --after a --limit 1')).toMatchObject([{ id: 'b' }]);
+  expect(await run('task list sagas/ --after a')).toMatchObject({ code: 2 });
+
+  expect(await jsonOf('task discard-dead sagas/ --failed-step ship --dry-run')).toMatchObject([{ id: 'a' }]);
+  expect(await run('task retry-dead sagas/ --failed-step pay')).toMatchObject({
+    code: 4,
+    stdout: 'retried 0\n',
+    stderr: expect.stringContaining('2 of the selected tasks'),
+  });
+  expect(await linesOf('task retry-dead sagas/ --steps keep --limit 1')).toEqual([
+    'retried 1; continue with --after a',
+  ]);
+  expect(await linesOf('task discard-dead sagas/ --error-contains c')).toEqual(['discarded 1']);
+  expect(await jsonOf('task retry sagas/ b --steps repeat')).toMatchObject([{ state: 'ready' }]);
+});
+
+test('the HTTP API shows why a saga failed, and pages and changes dead letters', async () => {
+  await failSagas('web/', ['a', 'b', 'c']);
+  async function send(path: string, body?: object): Promise<unknown> {
+    const post = body && {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ prefix: 'web/', ...body }),
+    };
+    return (await fetch(`http://${running.cluster.endpoints[0]}/v1/kit/${path}`, post)).json();
+  }
+  expect(await send('task?prefix=web/&id=a&charactersMax=4')).toMatchObject({
+    task: {
+      failedStep: 'ship',
+      error: { stack: expect.stringContaining('kit-log.test'), cause: { name: 'Error' } },
+    },
+    input: { text: '"ord', isTruncated: true },
+    stepReports: [{ state: 'undone' }, { name: 'mail', result: { text: '"sent"' } }, { name: 'ship' }],
+  });
+  expect(await send('dead-letters?prefix=web/&after=a&limit=1')).toMatchObject({
+    tasks: [{ id: 'b' }],
+    next: 'b',
+  });
+  expect(await send('dead-letters', { action: 'retry', limit: 1_001 })).toMatchObject({ status: 400 });
+  expect(await send('dead-letters', { action: 'retry', limit: 2 })).toMatchObject({ refused: 2, next: 'b' });
+  expect(await send('task', { action: 'retry', id: 'b', steps: 'keep' })).toEqual({});
+  expect(await send('dead-letters', { action: 'discard', failedStep: 'ship' })).toMatchObject({ changed: 1 });
+  expect(await send('dead-letters', { action: 'retry', steps: 'repeat' })).toMatchObject({ changed: 1 });
+  expect(await send('dead-letters?prefix=web/')).toEqual({ tasks: [] });
+});
+
 test('kvorum service list and kvorum migration status show the stored state', async () => {
   const instance = { address: 'host:80', meta: { zone: 1 } };
   await using registration = await service(running.client, 'cli-services/web/').register(instance, {

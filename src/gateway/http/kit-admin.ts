@@ -9,9 +9,10 @@ import { listFollowers } from '../../kit/log/inspect.js';
 import { LogKeys } from '../../kit/log/layout.js';
 import { parseInstance } from '../../kit/service/layout.js';
 import { TaskAdmin } from '../../kit/task/admin.js';
+import { matchingFailure, type FailureFilter } from '../../kit/task/failure-filter.js';
 import { Layout } from '../../kit/task/layout.js';
 import { parseJournalEntry } from '../../kit/task/records.js';
-import type { TaskState } from '../../kit/task/types.js';
+import type { DeadLetterOptions, InspectOptions, RetryTaskOptions, TaskState } from '../../kit/task/types.js';
 import { HttpError } from './problem.js';
 
 const keysMax = 1_000;
@@ -41,24 +42,50 @@ export async function tasks(
   return { counts: await admin.counts(), ...found };
 }
 
-export async function task(kv: KvorumClient, prefix: string, id: string): Promise<object> {
-  const status = await new TaskAdmin(kv, prefix).status(id);
-  if (status === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
+export async function task(
+  kv: KvorumClient,
+  prefix: string,
+  id: string,
+  options: InspectOptions,
+): Promise<object> {
+  const details = await new TaskAdmin(kv, prefix).inspect(id, options);
+  if (details === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
+  const { input, result, eventType, steps: stepReports, ...status } = details;
   const steps: object[] = [];
   for await (const entry of kv.range({ prefix: new Layout(prefix).journalOf(id), limit: keysMax })) {
     const { kind, step, name } = parseJournalEntry(entry).header;
     steps.push({ kind, step, name });
   }
-  return { task: status, steps };
+  return { task: status, input, result, eventType, steps, stepReports };
+}
+
+export function deadLetters(kv: KvorumClient, prefix: string, page: DeadLetterOptions): Promise<object> {
+  return new TaskAdmin(kv, prefix).deadLetters(page);
+}
+
+interface DeadLetterRequest extends DeadLetterOptions, FailureFilter, RetryTaskOptions {
+  readonly prefix: string;
+  readonly action: 'retry' | 'discard';
+}
+
+export function changeDeadLetters(kv: KvorumClient, given: DeadLetterRequest): Promise<object> {
+  const { prefix, action, after, limit = 100, steps } = given;
+  const admin = new TaskAdmin(kv, prefix);
+  const selection = { after, limit, where: matchingFailure(given) };
+  return action === 'retry' ? admin.retryDead({ ...selection, steps }) : admin.discardDead(selection);
 }
 
 export async function changeTask(
   kv: KvorumClient,
-  given: { readonly prefix: string; readonly id: string; readonly action: 'retry' | 'cancel' | 'discard' },
+  given: {
+    readonly prefix: string;
+    readonly id: string;
+    readonly action: 'retry' | 'cancel' | 'discard';
+  } & RetryTaskOptions,
 ): Promise<object> {
-  const { prefix, id, action } = given;
+  const { prefix, id, action, steps } = given;
   const admin = new TaskAdmin(kv, prefix);
-  if (await admin[action](id)) return {};
+  if (await (action === 'retry' ? admin.retry(id, { steps }) : admin[action](id))) return {};
   const status = await admin.status(id);
   const message =
     status === undefined

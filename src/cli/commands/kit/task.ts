@@ -1,12 +1,25 @@
-// `kvorum task`: lists, retries, cancels and discards the tasks of a queue.
+// `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
 import { Option, type Command } from 'commander';
+import { visible } from '../../../base/escapes.js';
 import { TaskAdmin } from '../../../kit/task/admin.js';
+import { matchingFailure, type FailureFilter } from '../../../kit/task/failure-filter.js';
 import { taskStates } from '../../../kit/task/layout.js';
-import type { TaskState, TaskStatus } from '../../../kit/task/types.js';
-import { Finding } from '../../terminal/exit-codes.js';
+import type { RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/types.js';
+import { Finding, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
+import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
+import { formatTaskDetails } from './task-details.js';
+
+interface PageFlags extends ClientFlags {
+  readonly after?: string;
+  readonly limit?: number;
+}
+
+interface BulkFlags extends PageFlags, RetryTaskOptions, FailureFilter {
+  readonly dryRun?: boolean;
+}
 
 const unfinished: readonly TaskState[] = ['running', 'ready', 'waiting', 'delayed', 'stuck', 'dead'];
 
@@ -37,13 +50,46 @@ export function addTaskCommands(program: Command): void {
       new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates),
     )
     .option('--limit <n>', 'print at most this many tasks', integerParser(1))
+    .option(
+      '--after <id>',
+      'with --state dead: start after this ID, the last of the previous page',
+      parseNonEmpty,
+    )
     .action(printTasks);
+  const idHelp = 'the ID of the task, as printed by list';
+  command('show')
+    .description("show a task's input, result and steps, and its error with the stack and causes")
+    .argument('<id>', idHelp, parseNonEmpty)
+    .option(
+      '--max-length <n>',
+      'cut the input and the result at this many characters (default: 16384)',
+      integerParser(0, 4_194_304),
+    )
+    .action(showTask);
   for (const name of ['retry', 'cancel', 'discard'] as const) {
-    command(name)
+    const single = command(name)
       .description(actions[name].help)
-      .argument('<id>', 'the ID of the task, as printed by list', parseNonEmpty)
+      .argument('<id>', idHelp, parseNonEmpty)
       .action((prefix: string, id: string, flags: ClientFlags) => change(name, prefix, id, flags));
+    if (name === 'retry') single.addOption(stepsOption());
   }
+  for (const name of ['retry', 'discard'] as const) {
+    const bulk = command(`${name}-dead`)
+      .description(`${name} all dead letters, or those that the options select`)
+      .option('--failed-step <name>', 'only those that failed in this step', parseNonEmpty)
+      .option('--error-contains <text>', 'only those whose error message contains this text', parseNonEmpty)
+      .option('--after <id>', 'start after this ID', parseNonEmpty)
+      .option('--limit <n>', 'examine at most this many dead letters', integerParser(1))
+      .option('--dry-run', 'list the selected dead letters, and change nothing')
+      .action((prefix: string, flags: BulkFlags) => changeDead(name, prefix, flags));
+    if (name === 'retry') bulk.addOption(stepsOption());
+  }
+}
+
+function stepsOption(): Option {
+  const help =
+    'what to do with a finished step that follows an undone one; required only if a saga has such a step';
+  return new Option('--steps <choice>', help).choices(['keep', 'repeat']);
 }
 
 function printTask(flags: ClientFlags, status: TaskStatus): Promise<void> {
@@ -51,15 +97,15 @@ function printTask(flags: ClientFlags, status: TaskStatus): Promise<void> {
   return writeRow(flags, status, [id, state, attempts, key, formatTime(createdMs), formatError(error)]);
 }
 
-async function printTasks(
-  prefix: string,
-  flags: ClientFlags & { readonly state?: TaskState; readonly limit?: number },
-): Promise<void> {
+async function printTasks(prefix: string, flags: PageFlags & { readonly state?: TaskState }): Promise<void> {
+  if (flags.after !== undefined && flags.state !== 'dead') {
+    throw new UsageError('--after needs --state dead, because only dead letters are ordered by ID');
+  }
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
     let count = 0;
     for (const state of flags.state === undefined ? unfinished : [flags.state]) {
-      for await (const status of admin.list(state)) {
+      for await (const status of state === 'dead' ? deadLetters(admin, flags.after) : admin.list(state)) {
         await printTask(flags, status);
         if (++count === flags.limit) return;
       }
@@ -67,20 +113,72 @@ async function printTasks(
   });
 }
 
+async function* deadLetters(admin: TaskAdmin, first: string | undefined): AsyncGenerator<TaskStatus, void> {
+  let after = first;
+  do {
+    const page = await admin.deadLetters({ after });
+    yield* page.tasks;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+function notFound(prefix: string, id: string): Finding {
+  return new Finding('keyNotFound', `there is no task ${id} below ${prefix}`);
+}
+
+async function showTask(
+  prefix: string,
+  id: string,
+  flags: ClientFlags & { readonly maxLength?: number },
+): Promise<void> {
+  const details = await withClient(flags, (client) =>
+    new TaskAdmin(client, prefix).inspect(id, { charactersMax: flags.maxLength }),
+  );
+  if (details === undefined) throw notFound(prefix, id);
+  await (flags.json ? writeJson(details) : writeLine(formatTaskDetails(details).join('\n')));
+}
+
 /** Prints the task's status after the change. */
 async function change(
   action: keyof typeof actions,
   prefix: string,
   id: string,
-  flags: ClientFlags,
+  flags: ClientFlags & RetryTaskOptions,
 ): Promise<void> {
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
-    const isChanged = await admin[action](id);
+    const isChanged = await (action === 'retry'
+      ? admin.retry(id, { steps: flags.steps })
+      : admin[action](id));
     const status = await admin.status(id);
-    if (status === undefined) throw new Finding('keyNotFound', `there is no task ${id} below ${prefix}`);
+    if (status === undefined) throw notFound(prefix, id);
     if (!isChanged)
       throw new Finding('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
     await printTask(flags, status);
+  });
+}
+
+async function changeDead(action: 'retry' | 'discard', prefix: string, flags: BulkFlags): Promise<void> {
+  const { after, limit, steps } = flags;
+  const where = matchingFailure(flags);
+  await withClient(flags, async (client) => {
+    const admin = new TaskAdmin(client, prefix);
+    if (flags.dryRun === true) {
+      let examined = 0;
+      for await (const status of deadLetters(admin, after)) {
+        if (where(status)) await printTask(flags, status);
+        if (++examined === limit) break;
+      }
+      return;
+    }
+    const selection = { after, limit, where };
+    const result = await (action === 'retry'
+      ? admin.retryDead({ ...selection, steps })
+      : admin.discardDead(selection));
+    const { changed, refused, refusals, next } = result;
+    const rest = next === undefined ? '' : `; continue with --after ${next}`;
+    await writeRow(flags, result, [`${action === 'retry' ? 'retried' : 'discarded'} ${changed}${rest}`]);
+    if (!flags.json) for (const { message } of refusals) printMessage(visible(message));
+    if (refused > 0) throw new Finding('conflict', `${refused} of the selected tasks are still dead letters`);
   });
 }

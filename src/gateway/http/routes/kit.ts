@@ -24,9 +24,17 @@ const limit = integer(1, 1_000)
   .describe('The maximum number of tasks in the response. Default 100.');
 const state = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
+const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
 const error = named(
   'KitError',
-  z.object({ name: z.string(), message: z.string(), code: z.string().optional() }),
+  z.object({
+    ...errorFields,
+    stack: z.string().optional().describe('Only in the response for one task, like cause.'),
+    cause: z
+      .looseObject({ ...errorFields, stack: z.string().optional() })
+      .optional()
+      .describe('It can have a cause itself. The chain has at most three.'),
+  }),
 );
 
 const follower = named(
@@ -64,13 +72,51 @@ const task = named(
     worker: z.string().optional(),
     decision: z.enum(['confirm', 'undo']).optional(),
     error: error.optional(),
+    failedStep: z.string().optional().describe('The step in which the error occurred.'),
+    code: count.optional().describe('The version of the handler that runs it.'),
   }),
 );
 
 const step = z.object({ kind: z.string(), step: count.optional(), name: z.string().optional() });
+const value = named(
+  'TaskValue',
+  z.object({
+    format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
+    text: z.string(),
+    isTruncated: z.boolean(),
+    bytes: count.describe('The size of the stored value.'),
+    version: count.describe('The version of its schema.'),
+  }),
+);
+const stepReport = z.object({
+  name: z.string(),
+  id: z.string(),
+  state: z.enum(['begun', 'done', 'confirmed', 'undone']),
+  result: value.optional(),
+});
 const taskDetails = named(
   'TaskDetails',
-  z.object({ task, steps: z.array(step).describe("A saga's journal.") }),
+  z.object({
+    task,
+    input: value.optional(),
+    result: value.optional(),
+    eventType: z.string().optional().describe('The type of the event, for a task of log.on.'),
+    steps: z.array(step).describe("A saga's journal. It is empty for a dead letter."),
+    stepReports: z
+      .array(stepReport)
+      .describe('The state of each step, with the first 1,000 characters of its result.'),
+  }),
+);
+const next = z.string().optional().describe('The value of after with which to continue. Absent at the end.');
+const deadLetterPage = named('DeadLetterPage', z.object({ tasks: z.array(task), next }));
+const deadLetterChanges = named(
+  'DeadLetterChanges',
+  z.object({
+    changed: count,
+    refused: count.describe('The number that stay dead, usually because the request needs steps.'),
+    refusals: z.array(z.object({ id: z.string(), message: z.string() })).describe('The first 100 of those.'),
+    next,
+  }),
 );
 const taskList = named(
   'TaskList',
@@ -94,9 +140,25 @@ const skipRequest = named(
   'SkipRequest',
   z.strictObject({ prefix: name, follower: name, skip: name.describe('The id of the blocking event.') }),
 );
+const steps = z
+  .enum(['keep', 'repeat'])
+  .optional()
+  .describe('For retry: what to do with a finished step that follows an undone one. Required only then.');
 const taskRequest = named(
   'TaskRequest',
-  z.strictObject({ prefix: name, id: name, action: z.enum(['retry', 'cancel', 'discard']) }),
+  z.strictObject({ prefix: name, id: name, action: z.enum(['retry', 'cancel', 'discard']), steps }),
+);
+const deadLetterRequest = named(
+  'DeadLetterRequest',
+  z.strictObject({
+    prefix: name,
+    action: z.enum(['retry', 'discard']),
+    after: name.optional().describe('Starts after this id.'),
+    limit: z.int().min(1).max(1_000).optional().describe('How many dead letters to examine. Default 100.'),
+    failedStep: name.optional().describe('Changes only those that failed in this step.'),
+    errorContains: name.optional().describe('Changes only those whose error message contains this text.'),
+    steps,
+  }),
 );
 
 export const kitRoutes: readonly Route[] = [
@@ -147,15 +209,23 @@ export const kitRoutes: readonly Route[] = [
     method: 'GET',
     path: '/v1/kit/task',
     operationId: 'getTask',
-    summary: 'Read a task and the steps of its saga',
-    parameters: { prefix, id: key.describe('The id of the task.') },
+    summary: 'Read a task with its input, result, steps and error',
+    parameters: {
+      prefix,
+      id: key.describe('The id of the task.'),
+      charactersMax: integer(0, 1_048_576)
+        .optional()
+        .describe('The length at which the input and the result are cut. Default 16,384.'),
+    },
     responses: {
       200: { description: 'The task.', schema: taskDetails },
       404: { description: 'No such task.' },
     },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) => kit.task(kv, text(given.prefix), text(given.id)));
+      return withKit(context, (kit, kv) =>
+        kit.task(kv, text(given.prefix), text(given.id), { charactersMax: given.charactersMax }),
+      );
     },
   }),
   route({
@@ -167,9 +237,35 @@ export const kitRoutes: readonly Route[] = [
     body: { bytesMax, schema: taskRequest },
     responses: {
       200: done,
-      409: { description: 'The task does not exist, or its state does not allow this.' },
+      409: {
+        description: 'The task does not exist, its state does not allow this, or the request needs steps.',
+      },
     },
     handle: (context) => withKit(context, (kit, kv) => kit.changeTask(kv, context.json)),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/dead-letters',
+    operationId: 'listDeadLetters',
+    summary: 'Read a page of the dead letters of a queue, ordered by id',
+    parameters: { prefix, after: key.optional().describe('Starts after this id.'), limit },
+    responses: { 200: { description: 'The page.', schema: deadLetterPage } },
+    handle(context) {
+      const given = context.parameters;
+      const page = { after: given.after === undefined ? undefined : text(given.after), limit: given.limit };
+      return withKit(context, (kit, kv) => kit.deadLetters(kv, text(given.prefix), page));
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/kit/dead-letters',
+    operationId: 'changeDeadLetters',
+    summary: 'Retry or discard a page of dead letters',
+    description: 'Each changes in its own transaction, so after an error some may have changed.',
+    parameters: {},
+    body: { bytesMax, schema: deadLetterRequest },
+    responses: { 200: { description: 'What was changed.', schema: deadLetterChanges } },
+    handle: (context) => withKit(context, (kit, kv) => kit.changeDeadLetters(kv, context.json)),
   }),
   route({
     method: 'GET',
@@ -185,7 +281,7 @@ export const kitRoutes: readonly Route[] = [
 
 function text(bytes: ByteString): string {
   const decoded = textOf(bytes);
-  if (decoded === undefined) throw invalid('prefix and id must be UTF-8, as all names in the kit are');
+  if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
   return decoded;
 }
 
