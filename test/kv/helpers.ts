@@ -91,13 +91,14 @@ export class Bench {
   store = new FakeStore();
   machine = openMachine(this.store);
   nowMs = 0;
+  term = 1;
   private sequence = 0;
 
   /** Applies one entry with these commands. */
   entry(...commands: Command[]): readonly CommandResult[] {
     const entry = {
       index: this.machine.appliedIndex + 1,
-      term: 1,
+      term: this.term,
       times: { clusterTimeMs: this.nowMs, wallTimeMs: this.nowMs },
       commands,
     };

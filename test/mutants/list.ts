@@ -11,6 +11,7 @@ import { compactionMutants } from './compaction.js';
 import { deploymentMutants } from './deployment.js';
 import { dataProtectionMutants } from './data-protection.js';
 import { quotaBackupMutants } from './quota-backups.js';
+import { reserveReplayMutants } from './reserve-replay.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdStateMutants } from './etcd-state.js';
@@ -83,6 +84,7 @@ export const mutants: readonly Mutant[] = [
   ...scrubMutants,
   ...dataProtectionMutants,
   ...quotaBackupMutants,
+  ...reserveReplayMutants,
   ...recoveryMutants,
   ...etcdApiMutants,
   ...taskMutants,

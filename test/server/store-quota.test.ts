@@ -316,6 +316,20 @@ test('a store far above a lowered quota has a reserve too', () => {
   expect(Math.round((size - 1_000_000) / 1_024)).toBe(500);
 });
 
+test('a follower has a reserve once it leads, even if the previous leader had a higher quota', () => {
+  const bench = benchWith(1_000);
+  const { quota, raft, send } = leaderOf(bench);
+  const grant = (leaseId: number): ClientOperation => ({ kind: 'grantLease', leaseId, ttlMs: 60_000 });
+  quota.check();
+  bench.run(put('b', kibibyte.repeat(1_000)));
+  for (let leaseId = 1; leaseId <= 1_024; leaseId++) bench.run(grant(leaseId));
+  quota.check();
+  bench.term = raft.currentTerm = 2;
+  bench.entry();
+  const claim = txn([del('a'), put('claimed', kibibyte)]);
+  expect([send(grant(2_000)), send(claim), send(put('c', ''))]).toEqual(['proposed', 'proposed', 'NO_SPACE']);
+});
+
 /** A test cluster has no option for the quota. A machine keeps its configuration across restarts. */
 function setQuota({ machines }: TestCluster, quotaBytes: number): void {
   for (const machine of machines)

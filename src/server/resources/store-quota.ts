@@ -18,7 +18,7 @@ export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
   readonly stateMachine: GrowthSource &
-    Pick<StateMachine, 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'sizeOf'>;
+    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'sizeOf'>;
   fail(error: Error): void;
 }
 
@@ -48,12 +48,14 @@ export class StoreQuota {
   private readonly context: StoreQuotaContext;
   private readonly measured: () => void;
   /**
-   * The reserve lies above this size. It is the quota, unless the data exceeded quota and reserve when this
-   * replica first knew its size, as after the quota was lowered. It then follows the data down to the quota.
+   * The reserve lies above this size. It is the quota, unless the data exceeded quota and reserve when the
+   * term began, as after the quota was lowered. It then follows the data down to the quota.
    */
   private baseBytes: number | undefined;
-  /** The number of leases when the store was last below its quota, or when this replica started. */
-  private baseLeases: number;
+  /** The number of leases when the store was last below its quota, or when the term began. */
+  private baseLeases = 0;
+  /** The term of both bases. An earlier leader may have had a higher quota, so each term sets them anew. */
+  private baseTerm: number | undefined;
   private reportedLevel: QuotaLevel = 'normal';
   private isMeasuring = false;
   private isHalted = false;
@@ -62,7 +64,6 @@ export class StoreQuota {
   constructor(context: StoreQuotaContext, measured: () => void) {
     this.context = context;
     this.measured = measured;
-    this.baseLeases = context.stateMachine.sizeOf('leases');
   }
 
   /** `undefined` if there is no quota, or the data has not been measured yet. */
@@ -165,7 +166,11 @@ export class StoreQuota {
   }
 
   private updateBase({ dataBytes, quotaBytes }: QuotaUsage): number {
-    if (dataBytes < quotaBytes) this.baseLeases = this.context.stateMachine.sizeOf('leases');
+    const { stateMachine } = this.context;
+    const isNewTerm = this.baseTerm !== stateMachine.appliedTerm;
+    this.baseTerm = stateMachine.appliedTerm;
+    if (isNewTerm) this.baseBytes = undefined;
+    if (isNewTerm || dataBytes < quotaBytes) this.baseLeases = stateMachine.sizeOf('leases');
     this.baseBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
     this.baseBytes = Math.max(quotaBytes, Math.min(this.baseBytes, dataBytes));
     return this.baseBytes;
