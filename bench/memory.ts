@@ -5,7 +5,8 @@
 //
 // requests: 8 callers repeat each kind of request for `--seconds`, on one node for each protocol. The peaks of the
 // two halves of that time show whether memory levels off.
-// stalled: 150 connections ask for large values or ranges again and again, or watch old history, and read nothing.
+// stalled: 150 connections ask for large values or ranges again and again, or watch old history, and read nothing,
+// until memory stops growing.
 // fan-out: `--writes` values go to `--watchers` watchers of one key. It reports the memory that this adds, the longest
 // event-loop delay, and the most CPU time of the main thread in one delay, which a busy machine does not distort.
 // catch-up: the watchers start at different revisions of a history of 100 MiB, and each reads 4 MiB of it.
@@ -48,6 +49,8 @@ const callerCount = 8;
 const stalledCount = 150;
 const historyLength = 200;
 const catchUpLength = 8;
+/** Growth below this counts as level. */
+const levelMiB = 2;
 const deliveryTimeoutMs = 120_000;
 
 interface Kind {
@@ -118,6 +121,15 @@ async function samplePeaks(node: MeasuredNode): Promise<number[]> {
   return peaks;
 }
 
+/** Like `samplePeaks`, but the second half goes on while memory grows, up to five times as long as the run. */
+async function sampleUntilLevel(node: MeasuredNode): Promise<number[]> {
+  const peaks = await samplePeaks(node);
+  const [first = 0] = peaks;
+  while (peaks.length < 10 && (peaks.at(-1) ?? 0) > Math.max(...peaks.slice(0, -1)) + levelMiB)
+    peaks.push((await aWhile(runMs / 2).then(() => node.sample())).peakMiB);
+  return [first, Math.max(...peaks.slice(1))];
+}
+
 async function repeatRequests({ node, clients }: Run): Promise<Row[]> {
   await writeSmallKeys(node);
   const afters = await writeHistory(node);
@@ -150,7 +162,7 @@ async function stallReaders({ node, clients }: Run): Promise<Row[]> {
   };
   const rows: Row[] = [];
   for (const [name, stall] of Object.entries(stalls)) {
-    const peaks = samplePeaks(node);
+    const peaks = sampleUntilLevel(node);
     // The node may close a stalled connection at any time.
     await Promise.allSettled(Array.from({ length: stalledCount }, async (_, at) => stall(at)));
     rows.push([name, stalledCount, ...(await peaks)]);
