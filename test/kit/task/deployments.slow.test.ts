@@ -17,7 +17,7 @@ import {
 } from '../../../src/kit/index.js';
 import { Layout } from '../../../src/kit/task/layout.js';
 import { toReady } from '../../../src/kit/task/moves.js';
-import { boom, Gate, never, setUp, skewed, type Fixture } from './fixture.js';
+import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
 /** A saga with one step per letter. A capital has an undo. `calls` receives the end of each id, such as `0.1.b`. */
 function saga(
@@ -263,7 +263,8 @@ describe('closing', () => {
   test('a client gives the tasks of its workers back without counting an attempt', async () => {
     await using f = await setUp({ attempts: 1 });
     let client = f.kv;
-    f.open('worker', (kv) => (client = kv)).work(never);
+    const slow = intercepting(/"delete":"jobs\/run\//, (send) => f.kv.clock.sleep(300).then(send));
+    f.open('worker', (kv) => slow((client = kv))).work(never);
     const handle = await f.jobs.start('x');
     await f.reach(handle, 'running');
     await client.close();

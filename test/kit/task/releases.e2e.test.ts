@@ -60,11 +60,12 @@ test('sagas that pass between both releases run each step under one id and commi
     ['new', current, 10],
     ['old', old, 30],
   ] as const) {
-    await using _ = work(open('mixed/'), handler(release));
+    const worker = work(open('mixed/'), handler(release));
     await until(() => ids.size >= count && (workers.has(release) || ids.size === 60), 'steps to begin');
+    await worker.close();
   }
-  await using _old = work(old('mixed/'), handler('old'));
-  await using _new = work(current('mixed/'), handler('new'));
+  work(old('mixed/'), handler('old'));
+  work(current('mixed/'), handler('new'));
   await Promise.all(handles.map((handle) => handle.result()));
   const counts = (await kv.range({ prefix: 'counts/' }).all()).map((entry) => entry.text());
   expect([ids.size, counts]).toEqual([60, Array(60).fill('1')]);
@@ -82,10 +83,10 @@ test('after a rollback, a retry by 0.2.0 repeats no kept step, and its discard l
   for (const id of 'ab') await reach(await queue.start(id, { id }), 'dead');
   await first.close();
   isDown = false;
-  await using _old = work(oldQueue, handler);
+  work(oldQueue, handler);
   expect([await oldQueue.handle('a').retry(), await oldQueue.handle('b').discard()]).toEqual([true, true]);
   await reach(oldQueue.handle('a'), 'delayed');
-  await using _new = work(queue, handler);
+  work(queue, handler);
   await oldQueue.handle('a').result();
   expect(calls).toEqual(['dead/a#0.0.charge', 'dead/b#0.0.charge']);
   await until(async () => (await kv.count({ prefix: 'dead/h/' })) === 0, 'the histories to be swept');
@@ -103,9 +104,9 @@ test.each(['code', 'generated id'])(
     const handle = await queue.start('x', { id: 'a' });
     await until(() => seen.size > 0, 'the first run');
     await first.close({ graceMs: 0 });
-    await using _old = work(old(prefix), () => seen.add('old'));
+    work(old(prefix), () => seen.add('old'));
     await reach(handle, 'delayed');
-    await using _new = work(queue, use);
+    work(queue, use);
     expect(await handle.result()).toBe(1);
   },
 );
@@ -119,7 +120,7 @@ test('a task that first ran under 0.2.0 keeps code 1 and its generated ids', asy
   const handle = await current('kept/').start('x', { id: 'a' });
   await until(() => ids.length > 0, 'the first run');
   await first.close();
-  await using _new = work(current('kept/', { code: 2 }), async (_, { tx, code }) => [
+  work(current('kept/', { code: 2 }), async (_, { tx, code }) => [
     (await current('children/').in(tx).start('x')).id,
     code,
   ]);
@@ -128,9 +129,9 @@ test('a task that first ran under 0.2.0 keeps code 1 and its generated ids', asy
 
 test('newer input reaches the current worker beside two of 0.2.0, and gets its code', async () => {
   const queue = current('newer/', { version: 2, upgrade: (value) => value, code: 2 });
-  await using _first = work(old('newer/'), () => 'old');
-  await using _second = work(old('newer/'), () => 'old');
-  await using _new = work(queue, (_, { code }) => code);
+  work(old('newer/'), () => 'old');
+  work(old('newer/'), () => 'old');
+  work(queue, (_, { code }) => code);
   await until(async () => (await kv.count({ prefix: 'newer/w/' })) === 3, 'the workers');
   const results = [];
   for (let n = 0; n < 12; n++) results.push(await (await queue.start('x')).result());
