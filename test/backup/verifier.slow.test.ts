@@ -9,11 +9,13 @@ import { BackupVerifier, type VerifierOptions } from '../../src/backup/verifier.
 import { hashSavedVersion } from '../../src/kv/backup/integrity.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import type { ClientOperation } from '../../src/kv/commands.js';
+import { etcdLevel, thisSoftware } from '../../src/kv/format-level.js';
 import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { leasedBench, save, type Saved } from '../kv/backup-source.js';
 import { FakeStore } from '../kv/fake-store.js';
+import { Bench, bytes, command, del, deleteRange, openMachine, put } from '../kv/helpers.js';
 import { entriesOf, storeOf, writeTo } from '../kv/snapshot-source.js';
 import { backupOf, header } from './samples.js';
 
@@ -31,11 +33,14 @@ async function verdict({ state, parts }: Saved, options?: VerifierOptions): Prom
   }
 }
 
-function restore({ state, parts }: Saved): void {
+function restore({ state, parts }: Saved): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, thisSoftware);
   for (const part of parts) writer.take(part);
   while (writer.endLeases()) writeTo(store, writer.takeBatch());
+  writer.end();
+  writeTo(store, writer.takeBatch());
+  return store;
 }
 
 const versionsIn = ({ parts }: Saved): SavedVersion[] =>
@@ -81,6 +86,50 @@ test('every real backup verifies, and one that lacks versions verifies only if i
     },
   );
   await fc.assert(property, { numRuns: iterations(600, 60) });
+});
+
+test('backups verify after any mix of leases, skipped revisions, compactions and restores', async () => {
+  const key = fc.constantFrom('a', 'b', 'c');
+  /** Each takes a key and the current revision. */
+  const operations: ((key: string, revision: number) => ClientOperation)[] = [
+    (key) => put(key, '1'),
+    (key) => ({ kind: 'put', key, value: bytes('2'), leaseId: 7 }),
+    (key) => del(key),
+    (key) => deleteRange(key, undefined),
+    () => ({ kind: 'grantLease', leaseId: 7, ttlMs: 60_000 }),
+    () => ({ kind: 'revokeLease', leaseId: 7 }),
+    () => ({ kind: 'beginRevisions' }),
+    (_key, revision) => ({ kind: 'raiseRevision', revision: revision + 5 }),
+    (_key, revision) => ({ kind: 'compact', revision: Math.max(1, revision - 1) }),
+    (_key, revision) => ({ kind: 'compact', revision: Math.max(1, revision), keepsChanges: true }),
+  ];
+  const steps = fc.array(fc.tuple(fc.constantFrom(...operations), key), { minLength: 1, maxLength: 12 });
+  const rounds = fc.array(fc.tuple(steps, fc.nat(2), fc.boolean()), { minLength: 1, maxLength: 3 });
+  const property = fc.asyncProperty(rounds, async (clusters) => {
+    const bench = new Bench();
+    bench.entry({ kind: 'raiseFormat', level: etcdLevel });
+    for (const [round, [writes, collections, currentOnly]] of clusters.entries()) {
+      const { store, machine } = bench;
+      const session = { session: `round ${round}`, created: machine.clusterTimeMs };
+      for (const [at, [operation, name]] of writes.entries()) {
+        bench.nowMs = machine.clusterTimeMs + 600;
+        bench.one(command(operation(name, machine.revision), at + 1, session));
+      }
+      bench.write();
+      for (let left = collections; left > 0 && machine.removal.isDue; left--) {
+        machine.removal.gather((error) => expect(error).toBeUndefined());
+        store.drain();
+        writeTo(store, [...machine.removal.take()]);
+        machine.removal.written();
+      }
+      const saved = save(store, currentOnly);
+      expect(await verdict(saved)).toBe('valid');
+      bench.store = restore(saved);
+      bench.machine = openMachine(bench.store);
+      expect(await verdict(save(bench.store))).toBe('valid');
+    }
+  });
+  await fc.assert(property, { numRuns: iterations(1_500, 60) });
 });
 
 test('a backup with correct checksums is rejected for each kind of missing or altered content', async () => {
