@@ -7,7 +7,13 @@ import { defined } from '../src/base/assert.js';
 import { localCertificates } from '../src/cli/certificates/local.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { LocalCluster } from '../src/local/local-cluster.js';
-import { commandPath, connectTo, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
+import {
+  commandPath,
+  connectTo,
+  onCleanup,
+  startProgram,
+  temporaryDirectory,
+} from '../test/e2e/processes.js';
 import { freePorts } from '../test/ports.js';
 
 /** What the probe has seen since it was last read. */
@@ -46,11 +52,13 @@ const probe = `
 
 /** `binary` is the Node executable that runs the node. */
 export async function startMeasuredNode(binary: string, isSecure: boolean): Promise<MeasuredNode> {
-  const { nodes, clusterFile, tls } = new LocalCluster({
+  const cluster = new LocalCluster({
     directory: temporaryDirectory(),
     ports: await freePorts(1),
     certificates: isSecure ? localCertificates : undefined,
   });
+  onCleanup(() => cluster.stopAll());
+  const { nodes, clusterFile, tls } = cluster;
   const { id, address, dataDirectory } = defined(nodes[0], 'the node');
   const preload = ['--import', `data:text/javascript,${encodeURIComponent(probe)}`];
   const flags = ['--cluster', clusterFile, '--node', id, '--data-dir', dataDirectory, '--log-level', 'error'];
