@@ -43,7 +43,8 @@ describe('closing', () => {
       await cluster.waitFor(() => gate.isAwaited);
       expect((await errorOf(old.close({ graceMs: -1 }))).code).toBe('INVALID_ARGUMENT');
       const closing = old.close();
-      await cluster.advance(4_000);
+      // Less than the time limit of a batch, which would also end it.
+      await cluster.advance(500);
       gate.open();
       await closing;
       expect([await seen(kv), (await old.status()).state]).toEqual(['1 2', 'closed']);
