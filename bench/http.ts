@@ -83,9 +83,14 @@ async function startEtcd(): Promise<System> {
   }));
   const started = members.map(({ id, url, peerUrl }) => {
     const flags = {
-      ...{ name: id, 'data-dir': join(directory, id), logger: 'zap', 'log-level': 'error' },
-      ...{ 'listen-client-urls': url, 'advertise-client-urls': url },
-      ...{ 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl },
+      name: id,
+      'data-dir': join(directory, id),
+      logger: 'zap',
+      'log-level': 'error',
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': peerUrl,
+      'initial-advertise-peer-urls': peerUrl,
       'initial-cluster': members.map((member) => `${member.id}=${member.peerUrl}`).join(),
     };
     const running = startProgram(

@@ -103,15 +103,13 @@ try {
     const rssBytes = Math.max(...memoryOf(processes).map(({ rssAnonBytes }) => rssAnonBytes));
     const sizes = [rssBytes, largest('kvorum_db_bytes'), largest('kvorum_log_bytes')];
     printRow([
-      ...[
-        interval * intervalSeconds,
-        operationsPerSecond,
-        p99Ms,
-        maxMs,
-        syncMs,
-        failed,
-        largest('kvorum_raft_term'),
-      ],
+      interval * intervalSeconds,
+      operationsPerSecond,
+      p99Ms,
+      maxMs,
+      syncMs,
+      failed,
+      largest('kvorum_raft_term'),
       ...sizes.map((bytes) => bytes / mebibyte),
       100 * stolenShare(),
     ]);

@@ -38,8 +38,12 @@ const pageBytes = 1_048_576;
 const deleteKeysMax = 10_000;
 const deleteKeyBytesMax = 8 * 1_048_576;
 const nothingApplied: LegacyApplied = {
-  ...{ index: 0, term: 0, revision: 0 },
-  ...{ contentHash: '0'.repeat(16), clusterTimeMs: 0, wallTimeMs: 0 },
+  index: 0,
+  term: 0,
+  revision: 0,
+  contentHash: '0'.repeat(16),
+  clusterTimeMs: 0,
+  wallTimeMs: 0,
 };
 
 export class LegacyState {

@@ -78,13 +78,14 @@ export class Mirror {
     const { phase, revision } = record;
     const { state, revision: newestKnown } = follower?.heard ?? { state: 'catchingUp', revision };
     return {
-      ...{
-        phase,
-        revision,
-        targetRevision: this.target.revision,
-        sourceRevision: Math.max(newestKnown, revision),
-      },
-      ...{ state, lagMs: Math.round(follower?.takeLagMs() ?? 0), written, trouble: this.outages.trouble },
+      phase,
+      revision,
+      targetRevision: this.target.revision,
+      sourceRevision: Math.max(newestKnown, revision),
+      state,
+      lagMs: Math.round(follower?.takeLagMs() ?? 0),
+      written,
+      trouble: this.outages.trouble,
     };
   }
 

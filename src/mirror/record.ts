@@ -66,7 +66,12 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
     typeof writer === 'string';
   if (!isRecord) return undefined;
   return {
-    ...{ source, range: range as RangeText, phase, revision, through: throughOf(fields), writer },
+    source,
+    range: range as RangeText,
+    phase,
+    revision,
+    through: throughOf(fields),
+    writer,
     ...(typeof partial === 'number' ? { partial } : {}),
     ...(typeof raiseTo === 'number' ? { raiseTo } : {}),
   };

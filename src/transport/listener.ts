@@ -92,7 +92,10 @@ export class Listener {
     this.protocols = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
     if (security !== undefined) {
       this.secure = new SecureServer({
-        ...{ http, security, limits, report },
+        http,
+        security,
+        limits,
+        report,
         isFromMember: (socket) => this.admission.hasMemberAt(originOf(socket.remoteAddress)),
         onHandshake: (socket) => this.admission.touch(socket),
         onVerified: (socket, serve) => this.protocols.route(socket, serve),

@@ -15,7 +15,10 @@ function auditLog(level: AuditLevel) {
   let text = '';
   const pending: (() => void)[] = [];
   const log = new AuditLog({
-    ...{ level, nodeId: 'n1', timers: systemTimers, clock: { nowMs: () => 0, wallMs: () => 1_000.5 } },
+    level,
+    nodeId: 'n1',
+    timers: systemTimers,
+    clock: { nowMs: () => 0, wallMs: () => 1_000.5 },
     output: {
       write: (bytes, done) => {
         text += Buffer.from(bytes).toString();
@@ -85,15 +88,25 @@ test('a record names keys as data on one line, and takes nothing else from the r
   log.observe(decision('', 'applied', { rights, result: { code: 'OK', revision: 7, value: 'secret' } }));
   expect(drain()).toEqual([
     {
-      ...{ level: 30, time: 1_000, node: 'n1', event: 'audit', outcome: 'applied', operation: 'transaction' },
-      ...{ user: 'ada', principal: 'kvorum://c/user/ada', tokenId: '00ff', address: '192.0.2.1' },
+      level: 30,
+      time: 1_000,
+      node: 'n1',
+      event: 'audit',
+      outcome: 'applied',
+      operation: 'transaction',
+      user: 'ada',
+      principal: 'kvorum://c/user/ada',
+      tokenId: '00ff',
+      address: '192.0.2.1',
       ranges: [
         { right: 'write', key: 'a\n{"' },
         { right: 'read', prefix: 'a/' },
         { right: 'read', start: 'b', endBase64: '/w==' },
         { right: 'read', key: long.slice(0, 256), isTruncated: true },
       ],
-      ...{ code: 'OK', revision: 7, msg: 'audit: transaction applied' },
+      code: 'OK',
+      revision: 7,
+      msg: 'audit: transaction applied',
     },
   ]);
 });

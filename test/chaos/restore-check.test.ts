@@ -26,8 +26,11 @@ const secondLife: readonly HistoryOperation[] = [
   operation('b', { op: 'get', k: key }, 5_000, 10, { st: 'ok', v: '2', mod: raised + 2, ver: 2 }),
   // The client's revision comes from the lost cluster, so the condition fails although the value matches.
   operation('a', { op: 'cas', k: key, v: '5', exp: '2' }, 5_100, 10, {
-    ...{ st: 'fail', v: '2', ver: 2 },
-    ...{ rev: raised + 2, mod: raised + 2 },
+    st: 'fail',
+    v: '2',
+    ver: 2,
+    rev: raised + 2,
+    mod: raised + 2,
   }),
   operation('a', { op: 'put', k: key, v: '6' }, 5_200, 10, { st: 'ok', rev: raised + 3 }),
   operation(finalClient, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: '6', mod: raised + 3, ver: 3 }),
@@ -53,7 +56,9 @@ describe('the restore check', () => {
 
   test('reports a missing write that was in the backup', () => {
     const old = operation('b', { op: 'get', k: key }, 5_000, 10, {
-      ...{ st: 'ok', v: '1', ver: 1 },
+      st: 'ok',
+      v: '1',
+      ver: 1,
       mod: raised + 1,
     });
     expect(restored([old, ...secondLife.slice(2)])[0]).toBe('violated');
@@ -61,12 +66,16 @@ describe('the restore check', () => {
 
   test('reports a surviving write that came after the backup', () => {
     const late = operation('b', { op: 'get', k: key }, 5_000, 10, {
-      ...{ st: 'ok', v: '3', ver: 3 },
+      st: 'ok',
+      v: '3',
+      ver: 3,
       mod: raised + 3,
     });
     const next = operation('a', { op: 'put', k: key, v: '6' }, 5_200, 10, { st: 'ok', rev: raised + 4 });
     const last = operation(finalClient, { op: 'get', k: key }, 9_000, 5, {
-      ...{ st: 'ok', v: '6', ver: 4 },
+      st: 'ok',
+      v: '6',
+      ver: 4,
       mod: raised + 4,
     });
     expect(restored([late, next, last])[0]).toBe('violated');
@@ -74,7 +83,9 @@ describe('the restore check', () => {
 
   test('accepts a write with an unknown outcome whether or not it survives', () => {
     const there = operation('b', { op: 'get', k: key }, 5_000, 10, {
-      ...{ st: 'ok', v: '4', ver: 3 },
+      st: 'ok',
+      v: '4',
+      ver: 3,
       mod: raised + 3,
     });
     const last = { ...there, c: finalClient, call: there.call + 4e9, ret: (there.ret ?? 0) + 4e9 };

@@ -103,7 +103,8 @@ describe('a verdict', () => {
     expect(named(verdict, 'violated')).toEqual(['mirrored']);
     const late = verdictOf({ mirrored: { ...mirrored, trouble: 'it did not end in time' } });
     expect(late.checks.find(({ name }) => name === 'mirrored')).toMatchObject({
-      ...{ about: 'liveness', result: 'violated' },
+      about: 'liveness',
+      result: 'violated',
     });
   });
 

@@ -130,7 +130,10 @@ describe('a CA', () => {
     await cert('init', 'shop', '--folder', 'a b');
     await expectRejection(
       "a b/ca.crt already exists: kvorum cert rotate --folder 'a b' replaces",
-      ...['init', 'shop', '--folder', 'a b'],
+      'init',
+      'shop',
+      '--folder',
+      'a b',
     );
     await cert('init', 'other', '--days', '10');
     expect((await certJson('show'))[0]).toMatchObject({ daysLeft: 10 });

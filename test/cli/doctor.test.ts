@@ -39,18 +39,23 @@ interface Changes {
 function observationWith({ metrics, node, all, status, rest }: Changes): Observation {
   const voters = ['n1', 'n2', 'n3'];
   const nodes = voters.map((id): NodeObservation => ({
-    ...{ id, address: `${id}:7401`, reachable: true, state: 'running', version: '0.2.0' },
-    ...{
-      formatLevel: 9,
-      formatLevelMax: 9,
-      diskFreeBytes: 5e9,
-      dbBytes: 1e9,
-      clock: { minMs: -50, maxMs: 50 },
-    },
+    id,
+    address: `${id}:7401`,
+    reachable: true,
+    state: 'running',
+    version: '0.2.0',
+
+    formatLevel: 9,
+    formatLevelMax: 9,
+    diskFreeBytes: 5e9,
+    dbBytes: 1e9,
+    clock: { minMs: -50, maxMs: 50 },
     earlier: samplesOf(syncs(1e6, 1_000)),
     metrics: samplesOf({
       ...syncs(1e6 + 20, 1_000.02),
-      ...{ process_open_fds: 50, process_max_fds: 65_536, ...left('node', 14) },
+      process_open_fds: 50,
+      process_max_fds: 65_536,
+      ...left('node', 14),
       ...(id === 'n1' ? metrics : {}),
     }),
     ...all,

@@ -260,9 +260,22 @@ describe('the lines of a status', () => {
 
   test('fit narrow terminals, and label unknown values', () => {
     const nodes = ['n1', 'n2'].map((id) => ({
-      ...{ id, address: '127.0.0.1:7401', reachable: true, role: 'follower', state: 'running', pid: 12_345 },
-      ...{ term: 3, commitIndex: 70_000, appliedIndex: 70_000, revision: 1, stateHash: 'ab'.repeat(8) },
-      ...{ stateHashIndex: 70_000, dbBytes: 5e9, logBytes: 5e6, formatLevel: 1, formatLevelMax: 1 },
+      id,
+      address: '127.0.0.1:7401',
+      reachable: true,
+      role: 'follower',
+      state: 'running',
+      pid: 12_345,
+      term: 3,
+      commitIndex: 70_000,
+      appliedIndex: 70_000,
+      revision: 1,
+      stateHash: 'ab'.repeat(8),
+      stateHashIndex: 70_000,
+      dbBytes: 5e9,
+      logBytes: 5e6,
+      formatLevel: 1,
+      formatLevelMax: 1,
     }));
     const gone = { id: 'n3', address: '127.0.0.1:7403', reachable: false };
     const status = { nodes: [...nodes, gone], term: 3 } as unknown as ClusterStatus;

@@ -49,8 +49,11 @@ describe('tables and numbers', () => {
     ];
     expect(fitColumns(rows, [1, 3], 100)).toEqual(alignColumns(rows, [1, 3]));
     expect(fitColumns(rows, [1, 3], 20)).toEqual([
-      ...['node  term  address', 'n1       7  a:1'],
-      ...['', 'node   log', 'n1    12 B'],
+      'node  term  address',
+      'n1       7  a:1',
+      '',
+      'node   log',
+      'n1    12 B',
     ]);
   });
 

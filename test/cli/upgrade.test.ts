@@ -5,12 +5,19 @@ import { levelLines, planOf } from '../../src/cli/commands/upgrade.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 
 const node = (id: string, change: Partial<NodeReport> = {}): NodeReport => ({
-  ...{ id, address: `${id}:1`, reachable: true, version: '0.2.0' },
-  ...{ formatLevel: 1, formatLevelMax: 3, protocolMax: 4 },
+  id,
+  address: `${id}:1`,
+  reachable: true,
+  version: '0.2.0',
+  formatLevel: 1,
+  formatLevelMax: 3,
+  protocolMax: 4,
   ...change,
 });
 const statusOf = (nodes: NodeReport[], leader: string | undefined = 'n1'): ClusterStatus => ({
-  ...{ clusterId: 'c', leader, term: 1 },
+  clusterId: 'c',
+  leader,
+  term: 1,
   nodes,
 });
 

@@ -480,38 +480,33 @@ describe('signals, status, close', () => {
     const status = await setup.run(client.status());
     expect(status).toMatchObject({ clusterId: 'c1', leader: 'n1', term: 1 });
     expect(status.nodes.map(({ id, reachable, role }) => [id, reachable, role])).toEqual([
-      ...[
-        ['n1', true, 'leader'] as const,
-        ['n2', true, 'follower'] as const,
-        ['n3', false, undefined] as const,
-      ],
+      ['n1', true, 'leader'] as const,
+      ['n2', true, 'follower'] as const,
+      ['n3', false, undefined] as const,
     ]);
     expect(Object.keys(status.nodes[0] ?? {}).sort()).toEqual(
       [
-        ...[
-          'id',
-          'address',
-          'state',
-          'role',
-          'reachable',
-          'pid',
-          'term',
-          'trouble',
-          'commitIndex',
-          'appliedIndex',
-        ],
+        'id',
+        'address',
+        'state',
+        'role',
+        'reachable',
+        'pid',
+        'term',
+        'trouble',
+        'commitIndex',
+        'appliedIndex',
         'revision',
-        ...[
-          'stateHash',
-          'stateHashIndex',
-          'version',
-          'dbBytes',
-          'logBytes',
-          'formatLevel',
-          'formatLevelMax',
-          'protocolMax',
-          'difference',
-        ],
+
+        'stateHash',
+        'stateHashIndex',
+        'version',
+        'dbBytes',
+        'logBytes',
+        'formatLevel',
+        'formatLevelMax',
+        'protocolMax',
+        'difference',
       ].sort(),
     );
     expect(status.nodes[2]?.reason).toContain('ECONNREFUSED');

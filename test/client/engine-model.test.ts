@@ -99,7 +99,14 @@ function hurt({ cluster }: Harness, dice: Prng): void {
 }
 
 const expectedCodes = [
-  ...['OK', 'CONFLICT', 'TIMEOUT', 'UNAVAILABLE', 'OVERLOADED', 'ABORTED', 'NO_SPACE', 'SESSION_EXPIRED'],
+  'OK',
+  'CONFLICT',
+  'TIMEOUT',
+  'UNAVAILABLE',
+  'OVERLOADED',
+  'ABORTED',
+  'NO_SPACE',
+  'SESSION_EXPIRED',
 ];
 
 function check(seed: number): void {

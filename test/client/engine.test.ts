@@ -280,7 +280,9 @@ describe('connections', () => {
     world.nodes.set('localhost:7402', node(harness, 0));
     world.run(50);
     expect(world.openLinks.map(({ address }) => address).sort()).toEqual([
-      ...['10.0.0.2:7401', '10.0.0.3:7401', 'localhost:7401'],
+      '10.0.0.2:7401',
+      '10.0.0.3:7401',
+      'localhost:7401',
     ]);
     expect(harness.engine.nodes().map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3']);
     // The other name is used when the first one fails.

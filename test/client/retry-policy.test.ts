@@ -66,16 +66,21 @@ const finalForAllCopies = [
 ];
 const followed = ['NOT_LEADER', 'UNAVAILABLE', 'OVERLOADED'];
 const final = [
-  ...[
-    'NO_SPACE',
-    'TOO_LARGE',
-    'INVALID_ARGUMENT',
-    'SESSION_LIMIT',
-    'COMPACTED',
-    'FUTURE_REVISION',
-    'UNSUPPORTED',
-  ],
-  ...['TIMEOUT', 'PROTOCOL', 'FORMAT', 'IDENTITY', 'CORRUPT', 'DISK', 'INTERNAL', 'A_CODE_OF_TOMORROW'],
+  'NO_SPACE',
+  'TOO_LARGE',
+  'INVALID_ARGUMENT',
+  'SESSION_LIMIT',
+  'COMPACTED',
+  'FUTURE_REVISION',
+  'UNSUPPORTED',
+  'TIMEOUT',
+  'PROTOCOL',
+  'FORMAT',
+  'IDENTITY',
+  'CORRUPT',
+  'DISK',
+  'INTERNAL',
+  'A_CODE_OF_TOMORROW',
 ];
 
 describe.each([false, true])('a write, sent before: %s,', (sentBefore) => {

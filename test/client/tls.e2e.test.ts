@@ -272,7 +272,10 @@ describe('certificates and keys', () => {
     const server = await startServer({ ...node, requestCert: true });
     const files = { ca: file('ca.crt', shop.pem), cert: file('own.crt', cert), key: file('own.key', key) };
     const encrypted = createPrivateKey(key).export({
-      ...{ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'open' },
+      type: 'pkcs8',
+      format: 'pem',
+      cipher: 'aes-256-cbc',
+      passphrase: 'open',
     });
     for (const tls of [
       files,

@@ -88,7 +88,11 @@ export async function startAilingCluster(settings: Record<string, unknown> = {})
       const http = new NodeHttp(address, { credentials, token: undefined, timeoutMs: waitTimeoutMs });
       return (await http.get(path).finally(() => http.close())).body;
     },
-    ...{ credentials, directory, endpoints, tls, client },
+    credentials,
+    directory,
+    endpoints,
+    tls,
+    client,
     environment: { ...environment, KVORUM_ENDPOINTS: endpoints.join() },
     stop: async (nodeId) => servers[members.findIndex(({ id }) => id === nodeId)]?.stop(),
   };

@@ -83,10 +83,7 @@ export class ChangingCluster {
 
   joinFlags(name: string, address: string, flags: readonly string[] = []): string[] {
     const [member] = this.endpoints;
-    return [
-      ...['--join', member ?? '', '--token', this.token()],
-      ...['--node', name, '--address', address, ...flags],
-    ];
+    return ['--join', member ?? '', '--token', this.token(), '--node', name, '--address', address, ...flags];
   }
 
   /** Creates a join token, as `kvorum member token` does. */

@@ -180,7 +180,8 @@ describe('keys that are not text', () => {
   const inShell = (script: string): Promise<CommandResult> => {
     const environment = {
       ...shared.environment,
-      ...{ NODE: process.execPath, KVORUM: commandPath },
+      NODE: process.execPath,
+      KVORUM: commandPath,
     };
     return startProgram('bash', [noRc, '-c', `kvorum() { "$NODE" "$KVORUM" "$@"; }\n${script}`], {
       environment,
@@ -316,17 +317,24 @@ describe('status', () => {
     expect(status.clusterId).toMatch(/^[0-9a-f]{32}$/);
     expect(status.nodes.map((node) => node['id'])).toEqual(['n1', 'n2', 'n3']);
     for (const name of [
-      ...['id', 'address', 'role', 'reachable', 'pid', 'term', 'commitIndex', 'appliedIndex', 'revision'],
-      ...[
-        'stateHash',
-        'stateHashIndex',
-        'version',
-        'dbBytes',
-        'logBytes',
-        'formatLevel',
-        'formatLevelMax',
-        'protocolMax',
-      ],
+      'id',
+      'address',
+      'role',
+      'reachable',
+      'pid',
+      'term',
+      'commitIndex',
+      'appliedIndex',
+      'revision',
+
+      'stateHash',
+      'stateHashIndex',
+      'version',
+      'dbBytes',
+      'logBytes',
+      'formatLevel',
+      'formatLevelMax',
+      'protocolMax',
     ]) {
       expect(status.nodes[0], name).toHaveProperty(name);
     }

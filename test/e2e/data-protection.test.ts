@@ -232,7 +232,10 @@ describe('salvage', () => {
     const dataDirectory = temporaryDirectory();
     const [port] = await freePorts(1);
     const server = await startServer({
-      ...{ nodeId: 'n1', dataDirectory, logLevel: 'silent', recoverAccess: true },
+      nodeId: 'n1',
+      dataDirectory,
+      logLevel: 'silent',
+      recoverAccess: true,
       cluster: { members: [{ nodeId: 'n1', address: `127.0.0.1:${port}` }] },
       restore: Readable.from([bytes]),
       acceptDataLoss: true,

@@ -174,7 +174,9 @@ describe.each(['data directory', 'backup'])('the services of 0.2.0, from its %s'
     await worker.close();
     const remaining = [
       ...['pay/run', 'ship/run', 'reserve/confirm', 'pay/confirm', 'ship/confirm'].map((s) => `between/${s}`),
-      ...['confirming/pay/confirm', 'confirming/ship/confirm', 'undoing/reserve/undo'],
+      'confirming/pay/confirm',
+      'confirming/ship/confirm',
+      'undoing/reserve/undo',
     ];
     expect(calls).toEqual(new Set(remaining));
     expect(await counters('saga/')).toEqual(onceEach([...before, ...remaining]));

@@ -175,7 +175,13 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
 
 describe('a signal immediately stops', () => {
   const commands: readonly (readonly string[])[] = [
-    ...[['get', 'a'], ['put', 'a', 'b'], ['delete', 'a'], ['range'], ['count'], ['status'], ['upgrade']],
+    ['get', 'a'],
+    ['put', 'a', 'b'],
+    ['delete', 'a'],
+    ['range'],
+    ['count'],
+    ['status'],
+    ['upgrade'],
     ['bench', '--keys', '1'],
   ];
 

@@ -209,8 +209,14 @@ describe('queries', () => {
 
 describe('watches', () => {
   const everything: WatchRequest = {
-    ...{ ranges: [{ start: '', end: undefined }], from: 'place', revision: 0, sub: subMax },
-    ...{ only: 'all', keysOnly: false, previous: false, resync: false },
+    ranges: [{ start: '', end: undefined }],
+    from: 'place',
+    revision: 0,
+    sub: subMax,
+    only: 'all',
+    keysOnly: false,
+    previous: false,
+    resync: false,
   };
   const keysOf = (events: readonly WatchEvent[]): string[] =>
     events.flatMap((event) => (event.kind === 'changes' ? event.changes.map(({ key }) => key) : []));

@@ -94,8 +94,13 @@ class Run {
       this.apis.get(backend) ?? createHttpApi({ backend, report: ({ kind }) => expect.unreachable(kind) });
     this.apis.set(backend, api);
     const response = await api.handle({
-      ...{ method, path: '/v1/kv', query, headers: { ...headers, host: 'localhost' } },
-      ...{ isSecure: false, identity: undefined, remote: { address: '127.0.0.1', isLocal: true } },
+      method,
+      path: '/v1/kv',
+      query,
+      headers: { ...headers, host: 'localhost' },
+      isSecure: false,
+      identity: undefined,
+      remote: { address: '127.0.0.1', isLocal: true },
       signal: new AbortController().signal,
       admit: () => undefined,
       body: () => Promise.resolve(Buffer.from(body)),

@@ -336,7 +336,9 @@ describe('memtables', () => {
         previousRevision: revision - 1,
         previousSub: 0,
         previousValueBytes: 0,
-        ...{ historyLength: revision, milestones: [], skips: [] },
+        historyLength: revision,
+        milestones: [],
+        skips: [],
       });
       layers.freeze();
       layers.markFlushed();

@@ -7,8 +7,17 @@ import { milestoneCount } from '../../src/kv/records/skip-list.js';
 import type { Head } from '../../src/kv/records/schema.js';
 
 const head: Head = {
-  ...{ deleted: false, modRevision: 7, sub: 0, createRevision: 3, version: 2, leaseId: 0 },
-  ...{ valueBytes: 5, hashHigh: 1, hashLow: 2, historyLength: 2, milestones: [] },
+  deleted: false,
+  modRevision: 7,
+  sub: 0,
+  createRevision: 3,
+  version: 2,
+  leaseId: 0,
+  valueBytes: 5,
+  hashHigh: 1,
+  hashLow: 2,
+  historyLength: 2,
+  milestones: [],
 };
 
 /** Reads a key through the cache, as a get does. */

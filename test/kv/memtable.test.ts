@@ -9,10 +9,23 @@ import { encodeVersion } from '../../src/kv/records/version-record.js';
 function versionOf(key: string, number: number, valueBytes: number): Version {
   const milestone = { revision: 2 ** 33, sub: 4, valueBytes: 9 };
   return {
-    ...{ key, value: Buffer.alloc(valueBytes, number), valueBytes, deleted: false },
-    ...{ modRevision: 2 ** 40 + number, sub: 3, createRevision: 5, version: 16, leaseId: 2 ** 53 - 1 },
-    ...{ hashHigh: -number, hashLow: number, historyLength: 16, milestones: [milestone], skips: [milestone] },
-    ...{ previousRevision: 2 ** 32, previousSub: 2, previousValueBytes: 7 },
+    key,
+    value: Buffer.alloc(valueBytes, number),
+    valueBytes,
+    deleted: false,
+    modRevision: 2 ** 40 + number,
+    sub: 3,
+    createRevision: 5,
+    version: 16,
+    leaseId: 2 ** 53 - 1,
+    hashHigh: -number,
+    hashLow: number,
+    historyLength: 16,
+    milestones: [milestone],
+    skips: [milestone],
+    previousRevision: 2 ** 32,
+    previousSub: 2,
+    previousValueBytes: 7,
   };
 }
 

@@ -50,7 +50,10 @@ const grant = (leaseId: number): ClientOperation => ({ kind: 'grantLease', lease
 const keep = (...leaseIds: number[]): ClientOperation => ({ kind: 'keepLeases', leaseIds });
 const revoke = (leaseId: number): ClientOperation => ({ kind: 'revokeLease', leaseId });
 const putUnder = (leaseId: number, key: string): ClientOperation => ({
-  ...{ kind: 'put', key, value: bytes('x'), leaseId },
+  kind: 'put',
+  key,
+  value: bytes('x'),
+  leaseId,
 });
 const transaction = (...success: Extract<ClientOperation, { kind: 'transaction' }>['success']) =>
   ({ kind: 'transaction', compare: [], success, failure: [] }) as const;
@@ -265,7 +268,12 @@ describe('a lease', () => {
 describe('non-owners', () => {
   it('do not affect other principals, whatever they send and whenever flushes happen', () => {
     const operationOf = fc.constantFrom<ClientOperation>(
-      ...[put('a', '1'), grant(1), keep(1), revoke(1), putUnder(1, 'b'), closeSession],
+      put('a', '1'),
+      grant(1),
+      keep(1),
+      revoke(1),
+      putUnder(1, 'b'),
+      closeSession,
       transaction(putUnder(1, 'c') as never),
     );
     const writeOf = fc.record({

@@ -286,7 +286,8 @@ describe('the writer rejects', () => {
       valueBytes: 1,
       previousSub: 0,
       previousValueBytes: 0,
-      ...{ milestones: [], skips: [] },
+      milestones: [],
+      skips: [],
     };
     const record = (
       revision: number,
@@ -301,7 +302,11 @@ describe('the writer rejects', () => {
       const value = encodeVersion({
         ...version,
         ...(deleted ? { value: bytes(''), createRevision: 0, version: 0 } : {}),
-        ...{ modRevision: revision, previousRevision, deleted, hashHigh, hashLow },
+        modRevision: revision,
+        previousRevision,
+        deleted,
+        hashHigh,
+        hashLow,
         previousValueBytes: previousBytes,
         historyLength,
       });
@@ -333,8 +338,12 @@ describe('the writer rejects', () => {
     const sessions = tablesOf(source).filter(({ key }) => key.startsWith('S/'));
     expect(sessions).toHaveLength(2);
     const nothing = {
-      ...{ revision: 0, sub: 0, contentHigh: 0, contentLow: 0 },
-      ...{ removal: { begun: 0, done: 0 }, compactedRevision: 0 },
+      revision: 0,
+      sub: 0,
+      contentHigh: 0,
+      contentLow: 0,
+      removal: { begun: 0, done: 0 },
+      compactedRevision: 0,
     };
     const writer = new SnapshotWriter(new FakeStore(), nothing, false, thisSoftware, tableKinds);
     expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/is out of order/);

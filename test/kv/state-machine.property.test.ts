@@ -379,7 +379,10 @@ class World {
     });
     const found = defined(machine.leasesAfter(0, Infinity), 'the leases').map(
       ({ id, ttlMs, deadlineMs, owner, keys }) => ({
-        ...{ id, ttlMs, deadlineMs, owner },
+        id,
+        ttlMs,
+        deadlineMs,
+        owner,
         keys: [...keys].sort(),
       }),
     );

@@ -8,10 +8,24 @@ import { applyMutant, type Mutant, readSource } from './mutant.js';
 
 /** Other type errors are allowed, because a bug often ignores what the types require. */
 const brokenCodes = new Set([
-  ...[2304, 2552, 2662, 2663, 18004], // An unknown name.
-  ...[2305, 2307, 2459, 2724, 1361], // An unknown import, or a type import used as a value.
-  ...[2339, 2551, 2353, 2561], // An unknown property.
-  ...[2448, 2451, 2588, 2349], // Use before declaration, redeclaration, assignment to a constant, a call of a value.
+  2304,
+  2552,
+  2662,
+  2663,
+  18004, // An unknown name.
+  2305,
+  2307,
+  2459,
+  2724,
+  1361, // An unknown import, or a type import used as a value.
+  2339,
+  2551,
+  2353,
+  2561, // An unknown property.
+  2448,
+  2451,
+  2588,
+  2349, // Use before declaration, redeclaration, assignment to a constant, a call of a value.
 ]);
 
 const configPath = fileURLToPath(new URL('../../tsconfig.json', import.meta.url));

@@ -77,7 +77,11 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
   const startedMs = performance.now();
   const unsoundSeeds: number[] = [];
   const end = (verdict: Verdict, facts: Partial<MutantResult> = {}): MutantResult => ({
-    ...{ id, name, verdict, seeds: 0, unsoundSeeds },
+    id,
+    name,
+    verdict,
+    seeds: 0,
+    unsoundSeeds,
     ...facts,
     seconds: Math.round((performance.now() - startedMs) / 100) / 10,
   });

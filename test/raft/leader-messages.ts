@@ -18,16 +18,14 @@ export function append(prev: [number, number], terms: Term[], part: Partial<Appe
   const [prevLogIndex, prevLogTerm] = prev;
   const entries = entriesFrom(prevLogIndex + 1, terms);
   const message: AppendEntries = {
-    ...{
-      kind: 'appendEntries',
-      from: 'n2',
-      to: 'n1',
-      term: 5,
-      prevLogIndex,
-      prevLogTerm,
-      entries,
-      leaderCommit: 0,
-    },
+    kind: 'appendEntries',
+    from: 'n2',
+    to: 'n1',
+    term: 5,
+    prevLogIndex,
+    prevLogTerm,
+    entries,
+    leaderCommit: 0,
     ...part,
   };
   return { kind: 'message', message } as const;

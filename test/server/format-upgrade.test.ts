@@ -200,7 +200,12 @@ describe('a command of a higher level', () => {
   ];
   const appendOf = (level: number): Extract<Message, { kind: 'appendEntries' }> => ({
     kind: 'appendEntries',
-    ...{ from: 'n2', to: 'n1', term: 1, prevLogIndex: 0, prevLogTerm: 0, leaderCommit: 0 },
+    from: 'n2',
+    to: 'n1',
+    term: 1,
+    prevLogIndex: 0,
+    prevLogTerm: 0,
+    leaderCommit: 0,
     entries: entriesOf(level),
   });
 
@@ -244,8 +249,12 @@ describe('a command of a higher level', () => {
       config: { ...defaultNodeConfig, raft: { ...defaultNodeConfig.raft, heartbeatIntervalMs: 10 } },
       software,
       stateMachine: {
-        ...{ appliedIndex: 3, nextDeadlineMs: 1 },
-        ...{ revision: 0, compactedRevision: 0, supersededBytes: 0, revisionTimeThrough: () => undefined },
+        appliedIndex: 3,
+        nextDeadlineMs: 1,
+        revision: 0,
+        compactedRevision: 0,
+        supersededBytes: 0,
+        revisionTimeThrough: () => undefined,
         nextLeaseDeadlineMs: () => undefined,
       },
       status: () => ({ dbBytes: 0 }),

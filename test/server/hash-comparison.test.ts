@@ -83,9 +83,15 @@ class Stage {
     };
     const member: Member = {
       comparison: new HashComparison(host),
-      ...{ applied: 0, formatLevel: 1, wrongFrom: Infinity, wrongAs: 'other', isUp: true },
+      applied: 0,
+      formatLevel: 1,
+      wrongFrom: Infinity,
+      wrongAs: 'other',
+      isUp: true,
       ownTermFrom: Infinity,
-      ...{ alarms: [], agreed: [], stopped: undefined },
+      alarms: [],
+      agreed: [],
+      stopped: undefined,
     };
     return member;
   }

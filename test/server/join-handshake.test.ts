@@ -84,7 +84,9 @@ test('a joined node learns its assigned id, which may differ from its name', asy
   const ids: string[] = [];
   const own = { address: 'n2:1', formatLevelMax: 5 };
   await joinCluster({ disk, entropy, name: 'n2' }, own, {
-    ...{ token, isLearner: false, replaces: 'n2' },
+    token,
+    isLearner: false,
+    replaces: 'n2',
     ask: async (request) => sealFor(request, key, entropy)({ ...membership, memberId: 'n2.01234567' }),
     joined: (nodeId) => void ids.push(nodeId),
   });
@@ -100,7 +102,10 @@ test('a node does not join with a log from an earlier membership', async () => {
     { disk, entropy, name: 'n1' },
     { address: 'n1:1', formatLevelMax: 5 },
     {
-      ...{ token, isLearner: false, replaces: undefined, joined: () => undefined },
+      token,
+      isLearner: false,
+      replaces: undefined,
+      joined: () => undefined,
       ask: () => expect.unreachable('the cluster is asked'),
     },
   );

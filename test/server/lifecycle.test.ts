@@ -238,7 +238,12 @@ it('a membership change closes no link before the output of the Raft core is pro
   const { replica } = bench.life.running ?? expect.unreachable();
   const payload = encodeMembers(membersOf(bench.pair.formation));
   replica.receive({
-    ...{ kind: 'appendEntries', from: 'n2', to: 'n1', term: 5, prevLogIndex: 8, prevLogTerm: 3 },
+    kind: 'appendEntries',
+    from: 'n2',
+    to: 'n1',
+    term: 5,
+    prevLogIndex: 8,
+    prevLogTerm: 3,
     entries: [{ index: 9, term: 5, kind: 'configuration', payload }],
     leaderCommit: 5,
   });
@@ -273,7 +278,12 @@ describe('the data directory', () => {
     const { replica } = bench.life.running ?? expect.unreachable();
     const payload = encodeMembers(membersOf(bench.pair.formation));
     replica.receive({
-      ...{ kind: 'appendEntries', from: 'n2', to: 'n1', term: 5, prevLogIndex: 8, prevLogTerm: 3 },
+      kind: 'appendEntries',
+      from: 'n2',
+      to: 'n1',
+      term: 5,
+      prevLogIndex: 8,
+      prevLogTerm: 3,
       entries: [{ index: 9, term: 5, kind: 'configuration', payload }],
       leaderCommit: 9,
     });

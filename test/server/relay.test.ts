@@ -20,7 +20,12 @@ const write = (requestId: number, bytes = 1): RequestFrame => ({
   command: new Uint8Array(bytes),
 });
 const written = (requestId: number, revision: number): ResponseFrame => ({
-  ...{ kind: 'written', requestId, code: 'OK', revision, count: 0, current: undefined },
+  kind: 'written',
+  requestId,
+  code: 'OK',
+  revision,
+  count: 0,
+  current: undefined,
 });
 
 /** The follower `f` and the leader `l`. */
@@ -43,7 +48,11 @@ class Pair {
       return true;
     };
     const relay: Relay = new Relay({
-      ...{ nodeId, clock, timers, limits, entropy: { bytes: (length) => random.bytes(length) } },
+      nodeId,
+      clock,
+      timers,
+      limits,
+      entropy: { bytes: (length) => random.bytes(length) },
       links: { relayStateOf: () => this.state, sendRelay },
       callers: { request: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
@@ -56,7 +65,12 @@ class Pair {
 
   caller(principal: Principal = { name: 'anonymous' }, address = ''): Caller {
     return {
-      ...{ principal, limits, address, knowsSlots: true, isGone: false, writableBytes: Infinity },
+      principal,
+      limits,
+      address,
+      knowsSlots: true,
+      isGone: false,
+      writableBytes: Infinity,
       isCancelled: () => false,
       respond: (response) => this.responses.push(response),
     };

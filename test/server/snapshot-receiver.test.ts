@@ -67,7 +67,12 @@ class Stage {
     const hash = hashChunk(part, sequence, records);
     const { sendingId } = this;
     this.target.receiver.receive(peer, {
-      ...{ kind: 'snapshotChunk', sendingId, sequence, part, records, hash },
+      kind: 'snapshotChunk',
+      sendingId,
+      sequence,
+      part,
+      records,
+      hash,
       ...change,
     });
   }

@@ -30,8 +30,14 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
   const config = { ...defaultNodeConfig, store: { ...defaultNodeConfig.store, quotaBytes } };
   const raft = { currentTerm: 1, lastIndex: 0 };
   const context = {
-    ...{ env, config, raft, stateMachine: bench.machine, software: thisSoftware },
-    ...{ formatLevel: thisSoftware.formatLevelMax, wake: () => undefined, fail: () => undefined },
+    env,
+    config,
+    raft,
+    stateMachine: bench.machine,
+    software: thisSoftware,
+    formatLevel: thisSoftware.formatLevelMax,
+    wake: () => undefined,
+    fail: () => undefined,
   };
   const quota = new StoreQuota(context, () => bench.write());
   const freeSpace = { checkWrite: () => undefined, hasSpaceToDelete: () => true };

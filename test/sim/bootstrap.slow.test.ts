@@ -26,8 +26,12 @@ describe('a bootstrapping cluster', () => {
         const plan = planWith(afterEffects, []);
         const crash: Fault = {
           // Armed in the moment in which the machine starts.
-          ...{ kind: 'crash', atMs: plan.machines[node]?.startAtMs ?? 0, node, downMs: 200 },
-          ...{ machine: 'power', afterEffects },
+          kind: 'crash',
+          atMs: plan.machines[node]?.startAtMs ?? 0,
+          node,
+          downMs: 200,
+          machine: 'power',
+          afterEffects,
           unsynced: afterEffects % 2 === 0 ? 'none' : 'subset',
           entries: afterEffects % 3 === 0 ? 'subset' : 'none',
         };

@@ -168,6 +168,13 @@ function stateOf({
 }
 
 const noOutput: Output = {
-  ...{ entries: [], messages: [], messagesAfterPersist: [], committed: [], readEntries: [] },
-  ...{ reads: [], readsFailed: [], sendSnapshots: [], deadlineMs: 0 },
+  entries: [],
+  messages: [],
+  messagesAfterPersist: [],
+  committed: [],
+  readEntries: [],
+  reads: [],
+  readsFailed: [],
+  sendSnapshots: [],
+  deadlineMs: 0,
 };

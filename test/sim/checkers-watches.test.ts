@@ -72,8 +72,12 @@ function foundIn(lives: readonly WatchSession[], fields: Partial<WatchRecord> = 
   const watch = { name: 'w1', prefix: '', from: 'place' as const, previous: true, ...fields };
   const result = { kind: 'read' as const, revision: 4, records: [] };
   const operation: OperationRecord = {
-    ...{ client: 'c1', call: { kind: 'get', key: 'a' }, calledUs: 1, timeoutMs: 1 },
-    ...{ returnedUs: 2, result },
+    client: 'c1',
+    call: { kind: 'get', key: 'a' },
+    calledUs: 1,
+    timeoutMs: 1,
+    returnedUs: 2,
+    result,
   };
   checkWatches([{ ...watch, lives: [...lives] }], [operation], facts, violations);
   return violations.list.map(({ id, message }) => `${id}: ${message}`);

@@ -71,7 +71,12 @@ describe('black box and replay by revisions', () => {
 });
 
 const put = (c: string, call: number, v: string, rev: number, ver: number): HistoryOperation => ({
-  ...{ c, op: 'put', k: 'x', v, call, ret: call + 5 },
+  c,
+  op: 'put',
+  k: 'x',
+  v,
+  call,
+  ret: call + 5,
   out: { st: 'ok', rev, ver },
 });
 const get = (
@@ -82,7 +87,11 @@ const get = (
   mod: number,
   ver: number,
 ): HistoryOperation => ({
-  ...{ c, op: 'get', k: 'x', call, ret: call + 5 },
+  c,
+  op: 'get',
+  k: 'x',
+  call,
+  ret: call + 5,
   out: { st: 'ok', v, rev, mod, ver },
 });
 
@@ -109,7 +118,12 @@ describe('the replay by revision', () => {
     const jump = [put('a', 0, 'v1', 1, 1), put('b', 10, 'v2', 3, 3)];
     expect(byRevisions(jump)).toEqual(['appliedTwice']);
     const lost: HistoryOperation = {
-      ...{ c: 'd', op: 'put', k: 'x', v: 'v9', call: 1, ret: 4 },
+      c: 'd',
+      op: 'put',
+      k: 'x',
+      v: 'v9',
+      call: 1,
+      ret: 4,
       out: { st: 'unknown' },
     };
     expect(byRevisions([...jump, lost])).toEqual([]);
@@ -129,7 +143,12 @@ describe('the replay by revision', () => {
 
   it('reports a write that took effect despite a definite failure', () => {
     const failed: HistoryOperation = {
-      ...{ c: 'd', op: 'put', k: 'x', v: 'v9', call: 1, ret: 4 },
+      c: 'd',
+      op: 'put',
+      k: 'x',
+      v: 'v9',
+      call: 1,
+      ret: 4,
       out: { st: 'fail' },
     };
     expect(byRevisions([...writes, failed, get('c', 20, 'v9', 3, 3, 3)])).toContain('falseFailure');
@@ -137,7 +156,13 @@ describe('the replay by revision', () => {
 
   it('reports a cas that matched a value that was not there', () => {
     const swap: HistoryOperation = {
-      ...{ c: 'd', op: 'cas', k: 'x', exp: 'v1', v: 'v3', call: 11, ret: 14 },
+      c: 'd',
+      op: 'cas',
+      k: 'x',
+      exp: 'v1',
+      v: 'v3',
+      call: 11,
+      ret: 14,
       out: { st: 'ok', rev: 3, ver: 3 },
     };
     expect(byRevisions([...writes, swap])).toEqual(['conditionJudged']);
@@ -190,7 +215,11 @@ describe('the final durability check', () => {
 
   it('excuses what an unknown write explains, and uses times if there are no revisions', () => {
     const unknown: HistoryOperation = {
-      ...{ c: 'd', op: 'delete', k: 'x', call: 1, ret: null },
+      c: 'd',
+      op: 'delete',
+      k: 'x',
+      call: 1,
+      ret: null,
       out: { st: 'unknown' },
     };
     expect(lost([...writes, unknown], state(null, 0, 0))).toEqual([]);

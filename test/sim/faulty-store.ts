@@ -93,7 +93,11 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
     const drawn: Intent = {
       c: `${client.name}.${client.lives}`,
       keys: isSweep ? all.filter(() => prng.chance(0.6)) : [prng.pick(all)],
-      ...{ kind, value: `v${i}`, isGuess: prng.chance(0.8), call, ret },
+      kind,
+      value: `v${i}`,
+      isGuess: prng.chance(0.8),
+      call,
+      ret,
       // An unknown write may take effect long after the client gave up.
       at: at + (isUnknown && prng.chance(0.5) ? prng.integer(0, 3_000) : 0),
       outcome: !isUnknown ? 'known' : prng.chance(0.5) ? 'unknown' : 'unknownAndNever',

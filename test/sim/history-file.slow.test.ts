@@ -30,11 +30,21 @@ describe('a round trip preserves', () => {
     const options = { operations: 500, keys: 3, clients: 5, unknown: 0.1 };
     const operations = honestHistory(new Prng(9), { ...options, gets: 0.3, deletes: 0.2, swaps: 0.3 });
     operations.push({
-      ...{ c: 's', op: 'delete', k: 'a,b,c', keys: ['a', 'b', 'c'], call: 1, ret: 5 },
+      c: 's',
+      op: 'delete',
+      k: 'a,b,c',
+      keys: ['a', 'b', 'c'],
+      call: 1,
+      ret: 5,
       out: { st: 'ok', rev: 9, n: 2 },
     });
     operations.push({
-      ...{ c: 't', op: 'txn', k: 'a,b', keys: ['a', 'b'], call: 1, ret: null },
+      c: 't',
+      op: 'txn',
+      k: 'a,b',
+      keys: ['a', 'b'],
+      call: 1,
+      ret: null,
       out: { st: 'unknown' },
     });
     expect(parseHistory(formatHistory(operations))).toEqual(operations);
@@ -47,7 +57,9 @@ describe('a round trip preserves', () => {
       fc.property(fc.array(operation, { maxLength: 8 }), (fields) => {
         const operations = fields.map((field, i): HistoryOperation => ({
           ...field,
-          ...{ op: 'put', call: 2 * i, ret: 2 * i + 1 },
+          op: 'put',
+          call: 2 * i,
+          ret: 2 * i + 1,
           out: { st: 'ok' },
         }));
         expect(parseHistory(formatHistory(operations))).toEqual(operations);

@@ -277,7 +277,12 @@ describe('limits', () => {
 
   it('a transaction makes its keys undecided, and only them', () => {
     const transaction: HistoryOperation = {
-      ...{ c: 't', op: 'txn', k: 'x,z', keys: ['x', 'z'], call: 1, ret: 2 },
+      c: 't',
+      op: 'txn',
+      k: 'x,z',
+      keys: ['x', 'z'],
+      call: 1,
+      ret: 2,
       out: { st: 'ok' },
     };
     const stale = history('w 1-2 a', 'r 3-4 -');

@@ -56,9 +56,14 @@ describe('a node that joins', () => {
   // An address does not identify a member (jgroups-raft#24).
   it("finds a new member at a founding member's address", () => {
     const { violations, coverage } = run(1, [
-      ...[join(2_000, 1, 's1'), change(2_600, 'promote', 1), change(3_200, 'remove', 0)],
-      ...[join(3_800, 0, 'm1'), change(4_400, 'promote', 0), change(5_000, 'remove', 1)],
-      ...[join(5_600, 2, 's2'), change(5_900, 'promote', 2)],
+      join(2_000, 1, 's1'),
+      change(2_600, 'promote', 1),
+      change(3_200, 'remove', 0),
+      join(3_800, 0, 'm1'),
+      change(4_400, 'promote', 0),
+      change(5_000, 'remove', 1),
+      join(5_600, 2, 's2'),
+      change(5_900, 'promote', 2),
     ]);
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'node joined': 3, 'removed while it led': 2 });

@@ -12,15 +12,29 @@ const valueOf = { x: 'a', y: 'b' } as const;
 type Key = keyof typeof valueOf;
 
 const put = (k: Key, call: number): HistoryOperation => ({
-  ...{ c: `put ${k} ${call}`, op: 'put', k, v: valueOf[k], call, ret: call },
+  c: `put ${k} ${call}`,
+  op: 'put',
+  k,
+  v: valueOf[k],
+  call,
+  ret: call,
   out: { st: 'ok' },
 });
 const get = (k: Key, call: number, isThere: boolean): HistoryOperation => ({
-  ...{ c: `get ${k} ${call}`, op: 'get', k, call, ret: call + 1 },
+  c: `get ${k} ${call}`,
+  op: 'get',
+  k,
+  call,
+  ret: call + 1,
   out: { st: 'ok', v: isThere ? valueOf[k] : null },
 });
 const deleteBoth = (call: number, ret: number | null): HistoryOperation => ({
-  ...{ c: `delete ${call}`, op: 'delete', k: 'x,y', keys: ['x', 'y'], call, ret },
+  c: `delete ${call}`,
+  op: 'delete',
+  k: 'x,y',
+  keys: ['x', 'y'],
+  call,
+  ret,
   out: { st: ret === null ? 'unknown' : 'ok' },
 });
 

@@ -73,7 +73,10 @@ function build() {
   runFor(scheduler, 100_000);
   const log: string[] = [];
   const faults = new NetworkFaults({
-    ...{ scheduler, network, machines: [], ordinary: calm },
+    scheduler,
+    network,
+    machines: [],
+    ordinary: calm,
     log: (what) => log.push(what),
     leader: () => undefined,
   });

@@ -118,10 +118,20 @@ describe('plans', () => {
 
 describe('the corruption limits', () => {
   const wipe = (node: number): Fault => ({
-    ...{ kind: 'damage', atMs: 1, node, downMs: 1, damage: 'wipe', position: 0 },
+    kind: 'damage',
+    atMs: 1,
+    node,
+    downMs: 1,
+    damage: 'wipe',
+    position: 0,
   });
   const rot = (node: number): Fault => ({
-    ...{ kind: 'damage', atMs: 1, node, downMs: 1, damage: 'bitFlip', position: 0 },
+    kind: 'damage',
+    atMs: 1,
+    node,
+    downMs: 1,
+    damage: 'bitFlip',
+    position: 0,
   });
 
   it('reject plans that no cluster could survive, with the reason', () => {

@@ -32,8 +32,11 @@ describe('a log created with a base', () => {
     const { wal, recovered } = world.open({ appliedIndexFloor: 40 });
     expect(recovered.hardState).toEqual(hardState);
     expect(recovered.log).toEqual({
-      ...{ baseIndex: 40, baseTerm: 6, lastIndex: 40 },
-      ...{ termRuns: [], recentEntries: [] },
+      baseIndex: 40,
+      baseTerm: 6,
+      lastIndex: 40,
+      termRuns: [],
+      recentEntries: [],
     });
     appended(world, wal, 41, 300, 100);
     expect(listSegments(world.disk, 'wal').length).toBeGreaterThan(3);

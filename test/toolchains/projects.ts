@@ -96,7 +96,12 @@ export const projects: readonly Project[] = [
     files: { 'service.js': service },
     commands: [
       [
-        ...['esbuild', 'service.js', '--bundle', '--platform=node', '--format=esm', '--outfile=out.mjs'],
+        'esbuild',
+        'service.js',
+        '--bundle',
+        '--platform=node',
+        '--format=esm',
+        '--outfile=out.mjs',
         `--banner:js=${banner}`,
       ],
       ['node', 'out.mjs'],

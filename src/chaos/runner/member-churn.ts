@@ -54,8 +54,12 @@ export class MemberChurn {
     const member = others.find(({ id }) => this.memberId(id) !== undefined);
     if (member === undefined) return [];
     return [
-      ...['--join', others.map(({ address }) => address).join()],
-      ...['--token', makeJoinToken(member.dataDirectory), '--address', addressOf(nodeId)],
+      '--join',
+      others.map(({ address }) => address).join(),
+      '--token',
+      makeJoinToken(member.dataDirectory),
+      '--address',
+      addressOf(nodeId),
       ...(replaces === undefined ? [] : ['--replace', replaces]),
     ];
   }

@@ -126,7 +126,13 @@ export class Mirroring implements MirrorControl {
       const [overwrite, writer] = [this.mustOverwrite, randomUUID()];
       this.mustOverwrite = false;
       const mirror = new Mirror({
-        ...{ source, target, range, overwrite, switchOver, writer, signal },
+        source,
+        target,
+        range,
+        overwrite,
+        switchOver,
+        writer,
+        signal,
         env: systemEnv,
       });
       try {

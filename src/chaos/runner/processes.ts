@@ -91,7 +91,10 @@ export class ChaosProcesses implements NodeControl {
       config: nodeConfig,
       addressSeenBy: (nodeId, other) => links.addressSeenBy(nodeId, other.id),
       flagsOf: (nodeId) => [
-        ...['--chaos-folder', chaosFolder(nodeId), '--listen', this.addressOf(nodeId)],
+        '--chaos-folder',
+        chaosFolder(nodeId),
+        '--listen',
+        this.addressOf(nodeId),
         ...this.churn.flagsOf(nodeId),
         ...this.restoration.flagsOf(nodeId),
       ],

@@ -33,7 +33,9 @@ export function noticeToJson(notice: Notice): Record<string, unknown> {
   const { event, more } = notice;
   const { kind, revision, key, entry, previous } = event;
   return {
-    ...{ kind, revision, more },
+    kind,
+    revision,
+    more,
     ...(entry === undefined ? absentToJson(key) : entryToJson(entry)),
     ...(previous === undefined ? {} : { previous: entryToJson(previous) }),
   };

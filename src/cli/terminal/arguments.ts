@@ -19,16 +19,19 @@ export function checkArguments(argv: readonly string[]): void {
 
 /** Command names in other stores, and their kvorum equivalents. */
 const otherNames: Readonly<Record<string, string>> = {
-  ...{ set: 'put', write: 'put', add: 'put', read: 'get', show: 'get' },
-  ...{
-    del: 'delete',
-    rm: 'delete',
-    remove: 'delete',
-    ls: 'range',
-    list: 'range',
-    scan: 'range',
-    keys: 'range',
-  },
+  set: 'put',
+  write: 'put',
+  add: 'put',
+  read: 'get',
+  show: 'get',
+
+  del: 'delete',
+  rm: 'delete',
+  remove: 'delete',
+  ls: 'range',
+  list: 'range',
+  scan: 'range',
+  keys: 'range',
 };
 
 /** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */

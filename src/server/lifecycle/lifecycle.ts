@@ -442,7 +442,13 @@ export class Lifecycle {
     };
     const hasStore = opened !== undefined;
     const wait = new RecoveryWait({
-      ...{ nodeId, view, damage: corruption, hasStore, report, timers, rebuild },
+      nodeId,
+      view,
+      damage: corruption,
+      hasStore,
+      report,
+      timers,
+      rebuild,
       repeatHandshakes: () =>
         this.options.peers.closeInbound('this node is waiting for the current membership'),
     });

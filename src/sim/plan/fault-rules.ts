@@ -90,8 +90,14 @@ const corruptionKinds = oneOf<CorruptionKind>({
 const resumeOrders = oneOf<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
 const operations = oneOf<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
 const forgeries = oneOf<Forgery>({
-  ...{ noGreeting: 1, framesWithHello: 1, framesAfterHello: 1, forgedProof: 1 },
-  ...{ reflectedProof: 1, emptyNode: 1, otherVersions: 1, refusal: 1 },
+  noGreeting: 1,
+  framesWithHello: 1,
+  framesAfterHello: 1,
+  forgedProof: 1,
+  reflectedProof: 1,
+  emptyNode: 1,
+  otherVersions: 1,
+  refusal: 1,
 });
 const storms = { loss: fraction, duplication: fraction, reordering: fraction, latencyFactor: positive };
 const crashes = {

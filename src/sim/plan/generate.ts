@@ -153,7 +153,12 @@ function planDisk(random: Prng): DiskTimes {
  * even sizes test that half is not a majority.
  */
 const clusterSizes: readonly number[] = [
-  ...[1, 2, 4, 4, 7, 7],
+  1,
+  2,
+  4,
+  4,
+  7,
+  7,
   ...Array<number>(10).fill(3),
   ...Array<number>(7).fill(5),
 ];

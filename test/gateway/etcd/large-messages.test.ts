@@ -57,8 +57,13 @@ function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
 
 function requestOf(path: string, json: object): ApiRequest {
   return {
-    ...{ method: 'POST', path, query: '', headers: {} },
-    ...{ isSecure: false, identity: undefined, remote: { address: '127.0.0.1', isLocal: true } },
+    method: 'POST',
+    path,
+    query: '',
+    headers: {},
+    isSecure: false,
+    identity: undefined,
+    remote: { address: '127.0.0.1', isLocal: true },
     signal: new AbortController().signal,
     admit: () => undefined,
     body: () => Promise.resolve(Buffer.from(JSON.stringify(json))),

@@ -97,7 +97,10 @@ export class HttpCaller {
     const body = Buffer.from(options.body ?? '');
     const length = options.body === undefined ? undefined : String(body.length);
     const response = await this.apiOf(options.node ?? followerOf(this.cluster)).handle({
-      ...{ method, path, query, remote: options.remote ?? { address: '127.0.0.1', isLocal: true } },
+      method,
+      path,
+      query,
+      remote: options.remote ?? { address: '127.0.0.1', isLocal: true },
       headers: { host: '127.0.0.1:7401', 'content-length': length, ...options.headers },
       isSecure: options.isSecure ?? false,
       identity: options.identity,

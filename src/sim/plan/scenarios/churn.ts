@@ -111,7 +111,10 @@ function join(random: Prng, { founders, names }: Targets, atMs: number): Join {
   const reusesName = random.chance(0.4);
   const name = names[reusesName ? replaces : node] ?? '';
   return {
-    ...{ kind: 'join', atMs, node, name },
+    kind: 'join',
+    atMs,
+    node,
+    name,
     ...(reusesName || random.chance(0.2) ? { replaces } : {}),
     ...(random.chance(0.1) ? { isLearner: true } : {}),
     ...(random.chance(0.2) ? { sharesToken: true } : {}),

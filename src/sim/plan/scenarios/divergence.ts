@@ -32,7 +32,10 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
   };
   const isMajority = random.chance(0.3);
   const lateIsAway: Fault = {
-    ...{ kind: 'cut', atMs: copyMs + 1, untilMs: backAtMs, refuses: true },
+    kind: 'cut',
+    atMs: copyMs + 1,
+    untilMs: backAtMs,
+    refuses: true,
     ways: isolate(names[late] ?? '', names),
   };
   return {

@@ -34,9 +34,18 @@ const putAll: Call = {
 const deleteAll: Call = { method: 'deleteRange', request: { key: bytes('\0'), range_end: bytes('\0') } };
 
 const expectedOutcomes = [
-  ...['range', 'put', 'deleteRange', 'txn', 'compact'],
-  ...['leaseGrant', 'leaseRevoke', 'leaseKeepAlive', 'leaseTimeToLive', 'leaseLeases'],
-  ...['refused watch', 'compacted watch'],
+  'range',
+  'put',
+  'deleteRange',
+  'txn',
+  'compact',
+  'leaseGrant',
+  'leaseRevoke',
+  'leaseKeepAlive',
+  'leaseTimeToLive',
+  'leaseLeases',
+  'refused watch',
+  'compacted watch',
   'duplicate key given in txn request',
   'key is not provided',
   'key not found',
